@@ -97,7 +97,7 @@ def _watch_encryption_config(context: Context) -> None:
     if store.plugins or reload:
         context.health.add("kms-providers", store.healthy)
     if reload:
-        store.begin_to_follow(context.options.encryption_provider_config)
+        store.start_reloading(context.options.encryption_provider_config)
 
 
 def _add_unattended_warnings(context: Context) -> None:

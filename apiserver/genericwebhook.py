@@ -20,7 +20,7 @@ from minik8s.componentbase.backoff import Backoff
 
 log = logging.getLogger(__name__)
 #: The largest response accepted, in bytes.
-MAX_ANSWER = 3 * 1024 * 1024
+MAX_RESPONSE_BYTES = 3 * 1024 * 1024
 #: Upstream's retry policy for these webhooks.
 _ATTEMPTS = 5
 _BACKOFF = Backoff(0.5, factor=1.5, jitter=0.2)
@@ -38,7 +38,7 @@ def clean_path(path: str) -> str:
 
 async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
     """Send a request with an ``httpx.AsyncClient`` and return the body. Raises WebhookError unless it is a 2xx of at
-    most ``MAX_ANSWER`` bytes.
+    most ``MAX_RESPONSE_BYTES`` bytes.
     """
     import httpx
 
@@ -47,8 +47,8 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
             body = bytearray()
             async for chunk in response.aiter_bytes():
                 body += chunk
-                if len(body) > MAX_ANSWER:
-                    raise WebhookError(f"{method} {quote(url)}: the response is longer than {MAX_ANSWER} bytes")
+                if len(body) > MAX_RESPONSE_BYTES:
+                    raise WebhookError(f"{method} {quote(url)}: the response is longer than {MAX_RESPONSE_BYTES} bytes")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         raise WebhookError(f"{method} {quote(url)}: {error or type(error).__name__}") from None
     if not response.is_success:

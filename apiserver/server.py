@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 _KEEP_ALIVE_SECONDS = 180
 #: The time allowed for a request head to arrive (upstream's ReadHeaderTimeout), and how often that is checked.
 HEAD_SECONDS = 32.0
-LOOK_SECONDS = 8.0
+HEAD_CHECK_SECONDS = 8.0
 #: Shutdown phases: announcing ``Connection: close``, finishing requests, and flushing the last writes.
 _GOODBYE_SECONDS = 0.25
 _GRACE_SECONDS = 5.0
@@ -165,7 +165,7 @@ class Server(connection.Server):
         while not self._stop.is_set():
             if current_world().monotonic() >= next_check:
                 self._drop_overdue()
-                next_check = current_world().monotonic() + LOOK_SECONDS
+                next_check = current_world().monotonic() + HEAD_CHECK_SECONDS
             self.server_state.default_headers = [(b"date", formatdate(current_world().time(), usegmt=True).encode())]
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(1.0):

@@ -62,7 +62,7 @@ class Aggregator:
                 if extension is None:
                     self._replace(name, self._new_provider(obj))
                 else:
-                    extension.renew(obj)
+                    extension.update(obj)
             elif extension is not None:
                 fallback = self._built_in.get(name)
                 self._replace(name, fallback(self._context) if fallback else None)
@@ -86,7 +86,7 @@ class Aggregator:
 
     def _service_changed(self, change: Change | None) -> None:
         for provider in self._providers.values():
-            if change is None or provider.place == change.key:
+            if change is None or provider.service_key == change.key:
                 provider.recheck()
 
     # --- requests
@@ -99,7 +99,7 @@ class Aggregator:
                 return self._providers.get(f"{version}.")
         return None
 
-    def leads(self, path: str) -> bool:
+    def serves_path(self, path: str) -> bool:
         """Return whether an extension API server, or a built-in stand-in for one, serves the path."""
         return path.startswith(self._roots) and self._provider(path) is not None
 
@@ -156,7 +156,7 @@ class Aggregator:
         """Return each extension server's root path and OpenAPI v2 document."""
         return [(p.root, p.document) for _, p in sorted(self._providers.items()) if p.document]
 
-    async def described(self, own: bytes, *, protobuf: bool) -> bytes:
+    async def merged_openapi(self, own: bytes, *, protobuf: bool) -> bytes:
         """Return the merged OpenAPI v2 document, gzipped. ``own`` is this server's document as gzipped JSON."""
         if self._merged is None:
             from minik8s.apiserver.aggregation.openapi import MergedSpecCache

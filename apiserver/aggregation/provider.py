@@ -63,10 +63,10 @@ class Provider:
         self._spec: Object = {}
         self._tls: ssl.SSLContext | None = None
         self._recheck = asyncio.Event()
-        self.renew(obj)
+        self.update(obj)
         self._task = asyncio.create_task(self._monitor(), name=f"apiservice {self.name}")
 
-    def renew(self, obj: Object) -> None:
+    def update(self, obj: Object) -> None:
         """Apply an update of the APIService, and recheck the server if the spec changed."""
         self.available = meta.condition_is_true(obj, AVAILABLE)
         if obj["spec"] != self._spec:
@@ -82,7 +82,7 @@ class Provider:
         self._task.cancel()
 
     @property
-    def place(self) -> str:
+    def service_key(self) -> str:
         """Return the ``namespace/name`` key of the APIService's Service."""
         return f"{self._spec['service']['namespace']}/{self._spec['service']['name']}"
 

@@ -24,7 +24,7 @@ log = logging.getLogger(__name__)
 GROUP = "apiregistration.k8s.io"
 MANAGED = "kube-aggregator.kubernetes.io/automanaged"
 #: The delay before the first write, roughly the rest of a cluster's start-up.
-LATER_SECONDS = 2.0
+START_DELAY_SECONDS = 2.0
 _RETRY_SECONDS = 1.0
 #: Served locally whenever no extension server is registered for it.
 _METRICS_API = ("metrics.k8s.io", "v1beta1")
@@ -52,7 +52,7 @@ async def run(context: Context) -> None:
 
     context.endpoint("apiextensions.k8s.io", "customresourcedefinitions").cache.listeners.append(listen)
     apiservices.cache.listeners.append(listen)
-    await asyncio.sleep(LATER_SECONDS)
+    await asyncio.sleep(START_DELAY_SECONDS)
     missing = {(row.group, row.version) for row in RESOURCES if row.group != GROUP}
     while True:
         changed.clear()

@@ -176,7 +176,7 @@ class AuditContext:
 
     def _without_managed_fields(self, obj: Any) -> Any:
         """Strip ``managedFields`` from an object or a list's items, if the policy says so."""
-        if not self.decision.without_owners or not isinstance(obj, dict):
+        if not self.decision.omit_managed_fields or not isinstance(obj, dict):
             return obj
         items = obj.get("items")
         for item in (obj, *(items if isinstance(items, list) else ())):

@@ -21,7 +21,7 @@ class Decision(NamedTuple):
     level: int
     omitted: frozenset[str] = frozenset()
     """The stages for which no event is written."""
-    without_owners: bool = False
+    omit_managed_fields: bool = False
     """Whether ``managedFields`` are omitted from logged objects."""
 
 

@@ -75,7 +75,7 @@ ROLES: tuple[Role, ...] = (
         ),
     ),
     # Upstream, metrics-server installs this role.
-    Role("minik8s:usage", (may("get list", "nodes pods", "metrics.k8s.io"),), joins="view"),
+    Role("minik8s:usage", (may("get list", "nodes pods", "metrics.k8s.io"),), aggregate_to="view"),
     # The dashboard's own files. They hold no cluster data: the page reads that with the user's rights.
     Role("minik8s:dashboard", (may_get("/dashboard/*"),)),
     # The provisioner asks kubelets to create and remove directories. No other kubelet call uses PUT or DELETE.

@@ -57,7 +57,7 @@ class Escalation(Plugin):
         if aggregates and self._missing_rights(user, "", _EVERYTHING):
             reason = "must have cluster-admin privileges to use the aggregationRule"
             raise errors.forbidden(attributes.resource, name, reason)
-        self._require_held(attributes, name, [Rule.of(r) for r in obj.get("rules") or ()])
+        self._require_held(attributes, name, [Rule.from_json(r) for r in obj.get("rules") or ()])
 
     async def _check_binding(self, attributes: Attributes, obj: Object) -> None:
         reference = obj.get("roleRef") or {}

@@ -114,7 +114,7 @@ class Rbac:
 
     def put_role(self, obj: Object) -> None:
         metadata = obj["metadata"]
-        rules = tuple(Rule.of(r) for r in obj.get("rules") or ())
+        rules = tuple(Rule.from_json(r) for r in obj.get("rules") or ())
         self._roles[metadata.get("namespace") or "", metadata["name"]] = rules
         self._user_rules.clear()
 

@@ -13,23 +13,23 @@ _AGGREGATE = "rbac.authorization.k8s.io/aggregate-to-"
 class Role(NamedTuple):
     """A default ClusterRole, or a Role if it has a namespace.
 
-    ``joins`` names the role that this one is aggregated into: ``view`` gives it the label ``aggregate-to-view``.
-    ``gathers`` makes this an aggregated role, which selects the roles with the label of that name.
+    ``aggregate_to`` names the role that this one is aggregated into: ``view`` gives it the label ``aggregate-to-view``.
+    ``aggregates`` makes this an aggregated role, which selects the roles with the label of that name.
     """
 
     name: str
     rules: tuple[Rule, ...] = ()
     namespace: str = ""
-    joins: str = ""
-    gathers: str = ""
+    aggregate_to: str = ""
+    aggregates: str = ""
 
     @property
     def labels(self) -> dict[str, str]:
-        return {_AGGREGATE + self.joins: "true"} if self.joins else {}
+        return {_AGGREGATE + self.aggregate_to: "true"} if self.aggregate_to else {}
 
     @property
     def selector(self) -> dict[str, str]:
-        return {_AGGREGATE + self.gathers: "true"} if self.gathers else {}
+        return {_AGGREGATE + self.aggregates: "true"} if self.aggregates else {}
 
 
 class RoleBinding(NamedTuple):

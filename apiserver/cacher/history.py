@@ -16,7 +16,7 @@ _MAX_SCANNED = 256
 class History:
     """Holds every change after revision ``start``, oldest first; ``size`` is their objects' total in bytes.
 
-    ``tags(change)`` returns the names under which ``about`` finds a change. ``extensible`` says that no change has
+    ``tags(change)`` returns the names under which ``tagged`` finds a change. ``extensible`` says that no change has
     been evicted, so that earlier ones may be read from the store (see ``backfill``).
     """
 
@@ -55,7 +55,7 @@ class History:
         """Return the changes after ``revision``, oldest first."""
         return list(_newer_than(reversed(self.changes), revision))[::-1]
 
-    def about(self, tag: str, revision: int) -> list[Change]:
+    def tagged(self, tag: str, revision: int) -> list[Change]:
         """Return the changes after ``revision`` that have ``tag``, oldest first; the result may include others.
 
         When thousands of kubelets resume at once, each then reads only the changes of its own node.
@@ -72,7 +72,7 @@ class History:
         return list(_newer_than(reversed(self._tagged.get(tag, ())), revision))[::-1]
 
     def drop_index(self) -> None:
-        """Release the index behind ``about``, which keeps evicted changes alive. It is rebuilt on demand."""
+        """Release the index behind ``tagged``, which keeps evicted changes alive. It is rebuilt on demand."""
         self._tagged = {}
         self._tagged_until = 0
 

@@ -264,7 +264,7 @@ class ResourceCache:
             raise StatusError(410, "Expired", f"too old resource version: {since} ({history.start})")
         node = index[1] if index is not None and index[0] == NODE_NAME and self.contents.by_node is not None else ""
         tag = node or scope
-        changes = history.about(tag, since) if tag else history.after(since)
+        changes = history.tagged(tag, since) if tag else history.after(since)
         return [change for change in changes if _in_scope(change.key, scope)] if scope else changes
 
     def _forget(self, watcher: Watcher) -> None:

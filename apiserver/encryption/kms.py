@@ -3,7 +3,7 @@
 The plugin encrypts a seed, from which each value's key is derived (:mod:`.envelope`). So it is called per seed, not
 per value: on the first write, when it rotates its key, and when reading a value with another server's seed.
 
-Ciphers are synchronous. When they need the plugin they raise :class:`KeyUnavailable`; the caller awaits ``bring``
+Ciphers are synchronous. When they need the plugin they raise :class:`KeyUnavailable`; the caller awaits ``fetch_key``
 and retries.
 """
 

@@ -38,13 +38,13 @@ class Key(NamedTuple):
 
 
 class KeyUnavailable(Exception):
-    """Raised when a cipher needs a KMS call first: await ``bring`` and retry. ``bring`` raises StatusError if a retry
-    cannot succeed.
+    """Raised when a cipher needs a KMS call first: await ``fetch_key`` and retry. ``fetch_key`` raises StatusError if a
+    retry cannot succeed.
     """
 
-    def __init__(self, bring: Callable[[], Awaitable[object]]) -> None:
+    def __init__(self, fetch_key: Callable[[], Awaitable[object]]) -> None:
         super().__init__()
-        self.bring = bring
+        self.fetch_key = fetch_key
 
 
 def unreadable(key: bytes, why: object) -> StatusError:

@@ -72,7 +72,7 @@ class EncryptedStore(Store):
         # A store of its own, so that old values do not overwrite the record of each key's current form.
         return _Watch(super().history(start_revision), EncryptedStore(self.client, self.prefix, self._configuration))
 
-    def opened(self, key: str, value: bytes) -> bytes:
+    def decrypt(self, key: str, value: bytes) -> bytes:
         """Decrypt a stored value. Raise 500 if no key decrypts it, or KeyUnavailable if a KMS call is needed first."""
         keys = self._keys_for(key)
         if keys is None:
@@ -101,7 +101,7 @@ class EncryptedStore(Store):
 
     def _pair(self, kv: Any) -> KeyValue:
         key = self.relative(kv.key)
-        return KeyValue(key, self.opened(key, kv.value) if kv.value else kv.value, kv.mod_revision)
+        return KeyValue(key, self.decrypt(key, kv.value) if kv.value else kv.value, kv.mod_revision)
 
     def _keys_for(self, key: str) -> ResourceKeys | None:
         """Return the encryption keys for a storage key's resource, or None if that resource is not encrypted."""
@@ -127,7 +127,7 @@ class EncryptedStore(Store):
         """Return the health problems of the KMS plugins, or None if all are healthy."""
         return await _health_problems(self.plugins)
 
-    def begin_to_follow(self, file: str) -> None:
+    def start_reloading(self, file: str) -> None:
         """Start reloading the configuration file when it changes. A version that is invalid or has unhealthy plugins is
         ignored.
         """
@@ -184,7 +184,7 @@ async def _retry_with_keys(call: Callable[[], Awaitable[_T]]) -> _T:
         try:
             return await call()
         except KeyUnavailable as missing:
-            await missing.bring()
+            await missing.fetch_key()
 
 
 class _Watch:
@@ -214,7 +214,7 @@ class _Watch:
             yield batch
 
     async def _decrypt(self, key: str, value: bytes) -> bytes:
-        return self._store.opened(key, value)
+        return self._store.decrypt(key, value)
 
     async def request_progress(self) -> None:
         await self._watch.request_progress()

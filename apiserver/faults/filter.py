@@ -48,7 +48,7 @@ class FaultFilter:
 
     async def _serve(self, request: Request, endpoint: Endpoint) -> None:
         info = request.info
-        target = Target.of(request)
+        target = Target.from_request(request)
         self._injector.count(target)
         if script := self._injector.hanging(target):
             await _hang(request, script)

@@ -98,7 +98,7 @@ def refer(node: Any, prefix: str) -> Any:
     return schema
 
 
-def reached(names: Iterable[str], definitions: dict[str, Object]) -> dict[str, Object]:
+def reachable_definitions(names: Iterable[str], definitions: dict[str, Object]) -> dict[str, Object]:
     """Return the named definitions and all that they refer to, sorted by name."""
     reachable: dict[str, Object] = {}
     pending = list(names)
@@ -160,7 +160,7 @@ def v3_document(name: str) -> bytes | None:
         paths.add_resource_list(resources[0].api_root)
     for resource in resources:
         paths.add(resource)
-    schemas = reached(paths.used, definitions.all)
+    schemas = reachable_definitions(paths.used, definitions.all)
     document = {
         "openapi": "3.0.0",
         "info": _INFO,
@@ -212,7 +212,9 @@ def v2_document() -> Object:
         paths.add_resource_list(api_root)
     for resource in served():
         paths.add(resource)
-    schemas = {name: _without_unions(schema) for name, schema in reached(paths.used, definitions.all).items()}
+    schemas = {
+        name: _without_unions(schema) for name, schema in reachable_definitions(paths.used, definitions.all).items()
+    }
     return {
         "swagger": "2.0",
         "info": _INFO,

@@ -20,7 +20,7 @@ from minik8s.etcd_raft.client import EtcdError
 
 log = logging.getLogger(__name__)
 #: The delay before the first write, roughly the rest of a cluster's start-up.
-LATER_SECONDS = 2.0
+START_DELAY_SECONDS = 2.0
 _RETRY_SECONDS = 1.0
 
 
@@ -35,7 +35,7 @@ async def run(context: Context) -> None:
 
     for endpoint in (levels, schemas):
         endpoint.cache.listeners.append(listen)
-    await asyncio.sleep(LATER_SECONDS)
+    await asyncio.sleep(START_DELAY_SECONDS)
     retries = RetryLog(log)
     while True:
         changed.clear()

@@ -29,7 +29,7 @@ _ATTEMPTS = 5
 def role_object(role: Role) -> Object:
     obj = _default_object("Role" if role.namespace else "ClusterRole", role.name, role.namespace)
     obj["metadata"]["labels"].update(role.labels)
-    if role.gathers:
+    if role.aggregates:
         obj["aggregationRule"] = {"clusterRoleSelectors": [{"matchLabels": role.selector}]}
     obj["rules"] = [rule.json() for rule in role.rules]
     return obj
@@ -64,14 +64,14 @@ def _subject(text: str) -> Object:
 def reconciled_role(current: Object, wanted: Object) -> Object:
     """Return ``current`` plus the rules, labels, annotations and aggregation selectors of ``wanted`` that it lacks."""
     new = _with_metadata(current, wanted)
-    held = [Rule.of(r) for r in current.get("rules") or ()]
-    lacking = missing(held, (Rule.of(r) for r in wanted["rules"]))
+    held = [Rule.from_json(r) for r in current.get("rules") or ()]
+    lacking = missing(held, (Rule.from_json(r) for r in wanted["rules"]))
     if "aggregationRule" in wanted:
         rule = new.setdefault("aggregationRule", {})
         selectors = rule.setdefault("clusterRoleSelectors", [])
         selectors += [s for s in wanted["aggregationRule"]["clusterRoleSelectors"] if s not in selectors]
     elif lacking:
-        added_rules = [r for r in wanted["rules"] if missing(held, [Rule.of(r)])]
+        added_rules = [r for r in wanted["rules"] if missing(held, [Rule.from_json(r)])]
         new["rules"] = [*(new.get("rules") or ()), *added_rules]
     return new
 

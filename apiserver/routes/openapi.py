@@ -54,7 +54,7 @@ def router(context: Context) -> APIRouter:
         protobuf = preferred == v2_protobuf.MEDIA_TYPE
         aggregator = context.aggregation
         if aggregator.documents():
-            body = await aggregator.described(await rendered().get(V2), protobuf=protobuf)
+            body = await aggregator.merged_openapi(await rendered().get(V2), protobuf=protobuf)
         else:
             body = await rendered().get(V2_PROTOBUF if protobuf else V2)
         media_type = "application/octet-stream" if protobuf else "application/json"

@@ -45,7 +45,7 @@ class ResourceMetricsApi:
     group = GROUP
     version = VERSION
     root = f"/apis/{GROUP}/{VERSION}"
-    place = ""
+    service_key = ""
     schema = ""
     document = b""
     fresh = True

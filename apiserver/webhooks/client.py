@@ -31,7 +31,7 @@ from minik8s.componentbase.net.httpstream import Connection, HttpError, Location
 from minik8s.componentbase.tracing import tracehooks
 
 #: The largest response, in bytes: enough for a base64 patch that replaces the largest allowed object.
-MAX_ANSWER = 5 * 1024 * 1024
+MAX_RESPONSE_BYTES = 5 * 1024 * 1024
 #: How many bytes of an error response are quoted.
 _MAX_ERROR = 2048
 #: The most servers cached, and the most idle connections per server.
@@ -209,7 +209,7 @@ def _close(connection: Connection) -> None:
     writer.close()
 
 
-async def read(answer: StreamedResponse, most: int = MAX_ANSWER) -> bytes:
+async def read(answer: StreamedResponse, most: int = MAX_RESPONSE_BYTES) -> bytes:
     """Read a response's whole body. Raises HttpError if it exceeds ``most`` bytes."""
     parts = []
     size = 0

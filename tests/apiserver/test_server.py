@@ -24,7 +24,7 @@ async def application(scope: Any, receive: Any, send: Any) -> None:
 @pytest.fixture
 async def port(pki: Pki, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[int]:
     monkeypatch.setattr(server, "HEAD_SECONDS", 0.5)
-    monkeypatch.setattr(server, "LOOK_SECONDS", 0.1)
+    monkeypatch.setattr(server, "HEAD_CHECK_SECONDS", 0.1)
     certificate, key = pki.issue("apiserver", "kube-apiserver", server=True)
     served = server.build(application, str(certificate), str(key), str(pki.ca))
     listener = listen("127.0.0.1", 0)

@@ -18,7 +18,7 @@ from minik8s.apimachinery.apply.conflict import Conflicts
 from minik8s.apimachinery.apply.element import ElementError
 from minik8s.apimachinery.apply.fieldset import FieldSet
 from minik8s.apimachinery.apply.managed import APPLY, UPDATE, Managed, ManagedFieldsError, Manager, Owned
-from minik8s.apimachinery.apply.merge import fields_of, merge, reconciled, remove, with_named
+from minik8s.apimachinery.apply.merge import fields_of, merge, reconciled, remove, with_ancestors
 from minik8s.apimachinery.apply.shape import Shape, shape_of
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.apimachinery.schema import decode
@@ -308,7 +308,7 @@ class FieldManager:
             return merged
         obj, shape = converted
 
-        applied_before = with_named(previous.fields, shape)
+        applied_before = with_ancestors(previous.fields, shape)
         pruned = self._add_back_owned(obj, remove(obj, applied_before, shape) or {}, version, owners)
         unowned = fieldset.difference(_named_fields(obj, shape), _named_fields(pruned, shape))
         dropped = fieldset.intersection(unowned, applied_before)
@@ -332,7 +332,7 @@ class FieldManager:
             whole, shape = converted_merged
             remainder, _ = converted_pruned
 
-            keep = fieldset.union(_named_fields(remainder, shape), with_named(fieldset.union_of(owned_sets), shape))
+            keep = fieldset.union(_named_fields(remainder, shape), with_ancestors(fieldset.union_of(owned_sets), shape))
             # Keep metadata for the name, which the applier sets but does not own.
             keep = fieldset.union(keep, {_METADATA: {}})
             surplus = fieldset.difference(_named_fields(whole, shape), keep)
@@ -405,7 +405,7 @@ def _ownable(obj: Object) -> Object:
 
 
 def _named_fields(obj: Object, shape: Shape) -> FieldSet:
-    return with_named(fields_of(_ownable(obj), shape), shape)
+    return with_ancestors(fields_of(_ownable(obj), shape), shape)
 
 
 def _without_owners(obj: Object) -> Object:

@@ -63,7 +63,7 @@ def without_self(node: FieldSet) -> FieldSet:
     return {step: children for step, children in node.items() if step != SELF} if SELF in node else node
 
 
-def holds(node: FieldSet) -> bool:
+def is_member(node: FieldSet) -> bool:
     """Report whether the field at this trie node is itself a member of the set."""
     return not node or SELF in node
 
@@ -180,7 +180,7 @@ def difference(a: FieldSet, b: FieldSet) -> FieldSet:
 def _subtract_nodes(a_node: FieldSet, b_node: FieldSet) -> FieldSet | None:
     """Subtract one trie node from another. Return None if nothing remains."""
     if not a_node:
-        return None if holds(b_node) else a_node
+        return None if is_member(b_node) else a_node
     if not b_node:
         return without_self(a_node)
     remaining = difference(a_node, b_node)
@@ -223,7 +223,7 @@ def intersection(a: FieldSet, b: FieldSet) -> FieldSet:
 def _intersect_nodes(a_node: FieldSet, b_node: FieldSet) -> FieldSet | None:
     """Intersect two trie nodes. Return None if they have nothing in common."""
     if not a_node or not b_node:
-        return {} if holds(a_node) and holds(b_node) else None
+        return {} if is_member(a_node) and is_member(b_node) else None
     return _compact(intersection(a_node, b_node))
 
 
@@ -234,7 +234,7 @@ def recursive_difference(a: FieldSet, b: FieldSet) -> FieldSet:
         a_node = a.get(step)
         if a_node is None or step == SELF:
             continue
-        if holds(b_node):
+        if is_member(b_node):
             remaining = None
         elif not a_node:
             continue

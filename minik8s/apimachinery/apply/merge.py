@@ -9,7 +9,7 @@ from typing import Any
 
 from minik8s.apimachinery.apply import fieldset
 from minik8s.apimachinery.apply.compare import MISSING
-from minik8s.apimachinery.apply.fieldset import FieldSet, holds
+from minik8s.apimachinery.apply.fieldset import FieldSet, is_member
 from minik8s.apimachinery.apply.shape import DEDUCE, DEDUCED, KEYED, LEAF, MAP, SET, STRUCT, Shape
 
 
@@ -148,7 +148,7 @@ def _with_self(node: FieldSet) -> FieldSet:
     return {fieldset.SELF: {}, **node} if node else node
 
 
-def with_named(owned: FieldSet, shape: Shape) -> FieldSet:
+def with_ancestors(owned: FieldSet, shape: Shape) -> FieldSet:
     """Return a field set extended by the struct fields that are ancestors of its members: with ``.spec.replicas`` it
     also has ``.spec``. Field sets normally omit those ancestors.
     """
@@ -157,8 +157,8 @@ def with_named(owned: FieldSet, shape: Shape) -> FieldSet:
         if children and step != fieldset.SELF:
             declared = shape.fields.get(step[2:]) if step[0] == "f" else None
             child_shape = declared[1] if declared else shape.element or DEDUCED
-            inner = with_named(children, child_shape)
-            extended[step] = inner if declared is None or holds(inner) else {fieldset.SELF: {}, **inner}
+            inner = with_ancestors(children, child_shape)
+            extended[step] = inner if declared is None or is_member(inner) else {fieldset.SELF: {}, **inner}
         else:
             extended[step] = children
     return extended
@@ -179,7 +179,7 @@ def remove(value: Any, gone: FieldSet, shape: Shape) -> Any:
             node = gone.get(step)
             if node is None:
                 remaining[name] = item
-            elif not holds(node):
+            elif not is_member(node):
                 remaining[name] = remove(item, node, child_shape)
         return remaining or None
     if kind in (KEYED, SET):
@@ -194,7 +194,7 @@ def _remove_elements(items: list[Any], gone: FieldSet, shape: Shape) -> list[Any
         node = gone.get(shape.identify(item))
         if node is None:
             remaining.append(item)
-        elif not holds(node):
+        elif not is_member(node):
             remaining.append(remove(item, node, shape.element))
     return remaining
 

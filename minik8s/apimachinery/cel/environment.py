@@ -35,7 +35,7 @@ class Checked(NamedTuple):
     """A type-checked CEL expression.
 
     ``data`` is the serialized AST and ``type`` the name of the result type. ``around`` is the number of ``map``
-    calls that ``Pool.together`` wrapped around the expression, which must be removed when the AST is read.
+    calls that ``Pool.check_shared`` wrapped around the expression, which must be removed when the AST is read.
     """
 
     data: bytes
@@ -52,13 +52,13 @@ class Pool:
     """
 
     def __init__(
-        self, descriptors: Any = None, types: Collection[str] = (), making: str = "", *, bindings: bool = False
+        self, descriptors: Any = None, types: Collection[str] = (), container: str = "", *, bindings: bool = False
     ) -> None:
-        """Create a pool. ``making`` is the package of the object types that expressions may construct. ``bindings``
+        """Create a pool. ``container`` is the package of the object types that expressions may construct. ``bindings``
         enables ``cel.bind``, which upstream offers only to device selectors.
         """
         self._descriptors = descriptors
-        self._container = making
+        self._container = container
         self._extra_extensions = ", {name: bindings}" if bindings else ""
         self._environments: dict[tuple[Declared, bool], Any] = {}
         self._placeholders = (
@@ -80,7 +80,7 @@ class Pool:
             self._environments[variables, fast] = environment
         return environment
 
-    def together(self, expression: str, variables: Declared) -> Checked | None:
+    def check_shared(self, expression: str, variables: Declared) -> Checked | None:
         """Type-check an expression in the one environment that declares a placeholder variable for each of the pool's
         types. Return None if it is invalid or one of its ``variables`` has another type.
 
@@ -118,7 +118,7 @@ def dispatch() -> dict[str, Dispatch]:
 def check(expression: str, variables: Mapping[str, str], pool: Pool | None = None) -> Checked:
     """Parse and type-check an expression. Raises CompileError."""
     declared = tuple(sorted(variables.items()))
-    if pool is not None and (checked := pool.together(expression, declared)) is not None:
+    if pool is not None and (checked := pool.check_shared(expression, declared)) is not None:
         return checked
     # Only the slow parser's syntax errors match upstream's, so retry with it on failure.
     environment = (pool or _DEFAULT_POOL).environment(declared, True)

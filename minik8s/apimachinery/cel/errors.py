@@ -45,7 +45,7 @@ class Budget:
         if self.left < 0:
             self.exhausted()
 
-    def walk(self, size: int, passes: int = 1) -> None:
+    def spend_scan(self, size: int, passes: int = 1) -> None:
         """Charge for scanning ``size`` characters or elements ``passes`` times."""
         self.spend(-(-size * passes // 10))  # a tenth of a unit each, rounded up
 

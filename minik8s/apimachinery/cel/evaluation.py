@@ -34,7 +34,7 @@ _TYPES = {name: Type(name) for name in {*NAMES.values()}}
 MISSING = object()
 
 
-class Built(NamedTuple):
+class Compiled(NamedTuple):
     """A CEL expression compiled to a closure.
 
     ``run`` evaluates it on a frame: a list of ``size`` slots, with the cost budget in slot 0. ``used`` maps each
@@ -46,11 +46,11 @@ class Built(NamedTuple):
     used: dict[str, int]
 
 
-def build(node: Node, variables: Collection[str]) -> Built:
+def build(node: Node, variables: Collection[str]) -> Compiled:
     """Compile an AST that may read the given variables."""
     builder = _Builder(variables)
     run = _with_cost(builder.compile(node))
-    return Built(run, builder.size, builder.used)
+    return Compiled(run, builder.size, builder.used)
 
 
 def _with_cost(piece: Piece) -> Run:
@@ -171,7 +171,7 @@ class _Builder:
         table = dispatch()[node.function]
         pieces = [self.compile(argument) for argument in node.arguments]
         runs = [run for run, _ in pieces]
-        cost = table.price + sum(cost for _, cost in pieces)
+        cost = table.base_cost + sum(cost for _, cost in pieces)
         if len(runs) == 2:
             return _binary(table, *runs), cost
 

@@ -2,7 +2,7 @@
 
 A library is a module of functions, each with a signature such as ``(string).contains(string) -> bool``, where the
 leading parentheses hold the receiver. A function whose work grows with its arguments is registered with
-``paid=True``: it gets the cost budget as its first argument and charges for that work itself.
+``metered=True``: it gets the cost budget as its first argument and charges for that work itself.
 """
 
 import re
@@ -25,8 +25,8 @@ class Overload(NamedTuple):
     parameters: tuple[str, ...]
     result: str
     run: Callable[..., Any]
-    paid: bool
-    price: int
+    metered: bool
+    base_cost: int
     """The fixed cost of a call: one, or more for functions that take several microseconds."""
 
     def accepts(self, types: tuple[type, ...]) -> bool:
@@ -44,10 +44,10 @@ def _matches(parameter: str, kind: type) -> bool:
 _RUNTIME_NAMES = {"timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration", "null": "null_type"}
 
 #: An implementation, and whether it takes the cost budget.
-Ready = tuple[Callable[..., Any], bool]
+Implementation = tuple[Callable[..., Any], bool]
 
 
-class Dispatch(dict[tuple[type, ...], Ready]):
+class Dispatch(dict[tuple[type, ...], Implementation]):
     """The overloads of one CEL function, looked up by the Python types of the arguments and cached.
 
     A lookup returns the implementation and whether it takes the cost budget as its first argument. It raises Failure
@@ -58,13 +58,13 @@ class Dispatch(dict[tuple[type, ...], Ready]):
         self.overloads: list[Overload] = []
 
     @property
-    def price(self) -> int:
-        return max(overload.price for overload in self.overloads)
+    def base_cost(self) -> int:
+        return max(overload.base_cost for overload in self.overloads)
 
-    def __missing__(self, types: tuple[type, ...]) -> Ready:
+    def __missing__(self, types: tuple[type, ...]) -> Implementation:
         for overload in self.overloads:
             if overload.accepts(types):
-                self[types] = overload.run, overload.paid
+                self[types] = overload.run, overload.metered
                 return self[types]
         raise Failure(NO_SUCH_OVERLOAD)
 
@@ -76,22 +76,22 @@ class Library:
         self.overloads: list[Overload] = []
 
     def __call__(
-        self, *signatures: str, paid: bool = False, price: int = 1
+        self, *signatures: str, metered: bool = False, base_cost: int = 1
     ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
         def register(run: Callable[..., Any]) -> Callable[..., Any]:
             for signature in signatures:
-                self.add(signature, run, paid, price)
+                self.add(signature, run, metered, base_cost)
             return run
 
         return register
 
-    def add(self, signature: str, run: Callable[..., Any], paid: bool = False, price: int = 1) -> Self:
+    def add(self, signature: str, run: Callable[..., Any], metered: bool = False, base_cost: int = 1) -> Self:
         """Register ``run`` as the implementation of one signature."""
         match = _SIGNATURE(signature)
         assert match, signature
         receiver = match["receiver"]
         parameters = [name for name in (receiver, *match["parameters"].split(", ")) if name]
         self.overloads.append(
-            Overload(match["name"], bool(receiver), tuple(parameters), match["result"], run, paid, price)
+            Overload(match["name"], bool(receiver), tuple(parameters), match["result"], run, metered, base_cost)
         )
         return self

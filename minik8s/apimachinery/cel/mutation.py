@@ -41,7 +41,7 @@ def pool_for(expression: str, types: Types) -> Pool:
     for name, field_types in {"JSONPatch": _JSON_PATCH_FIELDS, **names}.items():
         pool.AddSerializedFile(_file_descriptor(name, field_types).SerializeToString())
     depth = max((name.count(".") + 1 for name in names), default=1)
-    return Pool(pool, making=".".join("_" * depth))
+    return Pool(pool, container=".".join("_" * depth))
 
 
 def _constructed_types(tree: Node | None) -> dict[str, dict[str, Any]]:

@@ -118,7 +118,7 @@ Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Compreh
 def read(checked: bytes, around: int = 0, reader: "Reader | None" = None) -> Node:
     """Decode the AST of a ``CheckedExpr`` packed in a ``google.protobuf.Any``, and return its root node.
 
-    ``around`` is the number of outer ``map`` calls to strip, which ``Pool.together`` added for type checking.
+    ``around`` is the number of outer ``map`` calls to strip, which ``Pool.check_shared`` added for type checking.
     """
     reader = reader or Reader()
     expression = b""
@@ -214,8 +214,7 @@ class Reader:
         """Return an entry's value, and whether it is optional."""
         return self.node(entry[_ENTRY_VALUE]), _ENTRY_OPTIONAL in entry
 
-    def fold(self, data: bytes) -> Node:
-        """Decode a comprehension."""
+    def comprehension(self, data: bytes) -> Node:
         encoded = fields(data)
         names = {attribute: encoded.get(number, b"").decode() for attribute, number in _COMPREHENSION_NAMES.items()}
         nodes: dict[str, Any] = {
@@ -232,7 +231,7 @@ _KINDS: dict[int, Callable[[Reader, bytes], Node]] = {
     6: Reader.call,
     7: Reader.elements,
     8: Reader.entries,
-    9: Reader.fold,
+    9: Reader.comprehension,
 }
 
 

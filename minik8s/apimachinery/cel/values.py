@@ -210,7 +210,7 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
     if kind is not type(other):
         return kind in _NUMBERS and type(other) in _NUMBERS and one == other
     if kind is str:
-        budget.walk(min(len(one), len(other)))
+        budget.spend_scan(min(len(one), len(other)))
     elif kind is list:
         budget.spend(1 + min(len(one), len(other)))
         return len(one) == len(other) and all(equal(budget, a, b) for a, b in zip(one, other, strict=True))

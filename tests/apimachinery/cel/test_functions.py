@@ -77,6 +77,6 @@ def _values(parameter: str) -> list[Any]:
 @pytest.mark.parametrize("overload", [*KNOWN, *DECLARED, *PATCHES], ids=lambda o: f"{o.name}({','.join(o.parameters)})")
 def test_functions_return_a_value_or_raise_evaluation_error(overload: Overload) -> None:
     for arguments in product(*map(_values, overload.parameters)):
-        given = (Budget(), *arguments) if overload.paid else arguments
+        given = (Budget(), *arguments) if overload.metered else arguments
         with suppress(EvaluationError):
             overload.run(*given)

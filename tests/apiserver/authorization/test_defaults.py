@@ -35,14 +35,14 @@ def test_every_default_binding_references_an_existing_role() -> None:
 
 
 def test_the_view_role_cannot_read_secrets_or_write() -> None:
-    held = [rule for role in ROLES.values() if role.joins == "view" for rule in role.rules]
+    held = [rule for role in ROLES.values() if role.aggregate_to == "view" for rule in role.rules]
     assert held
     assert missing(held, [may("get", "secrets")])
     assert {verb for rule in held for verb in rule.verbs} == {"get", "list", "watch"}
 
 
 def test_the_edit_role_cannot_change_roles() -> None:
-    held = [rule for role in ROLES.values() if role.joins in ("view", "edit") for rule in role.rules]
+    held = [rule for role in ROLES.values() if role.aggregate_to in ("view", "edit") for rule in role.rules]
     assert missing(held, [may("create", "roles", "rbac.authorization.k8s.io")])
     assert not missing(held, [may("create", "pods")])
 
@@ -109,7 +109,9 @@ def test_default_roles_match_upstreams() -> None:
     for role in sorted(defaults.roles(), key=lambda r: (r.namespace, r.name)):
         if not role.name.startswith("minik8s:"):
             place = f" in {role.namespace}" if role.namespace else ""
-            joins, gathers = (f" {w} {x}" if x else "" for w, x in (("joins", role.joins), ("gathers", role.gathers)))
+            joins, gathers = (
+                f" {w} {x}" if x else "" for w, x in (("joins", role.aggregate_to), ("gathers", role.aggregates))
+            )
             lines += [f"role {role.name}{place}{joins}{gathers}", *sorted(map(_line, role.rules))]
     for bound in sorted(defaults.bindings(), key=lambda b: (b.namespace, b.name or b.role)):
         if not bound.name.startswith("minik8s:") and not bound.role.startswith("minik8s:"):

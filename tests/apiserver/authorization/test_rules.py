@@ -87,5 +87,5 @@ def test_missing_permissions_are_formatted_like_upstream() -> None:
 
 def test_a_rule_round_trips_through_json() -> None:
     given = rule("get list", "core apps", "pods deployments", "a")
-    assert Rule.of(given.json()) == given
+    assert Rule.from_json(given.json()) == given
     assert rule("get", urls="/x").json() == {"nonResourceURLs": ["/x"], "verbs": ["get"]}

@@ -57,7 +57,7 @@ async def patiently(call: Callable[[], _T]) -> _T:
         try:
             return call()
         except KeyUnavailable as missing:
-            await missing.bring()
+            await missing.fetch_key()
 
 
 async def test_kms_value_has_upstream_format_and_many_writes_need_one_plugin_call(tmp_path: Path, plugin: Kms) -> None:

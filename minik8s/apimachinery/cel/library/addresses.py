@@ -77,7 +77,7 @@ def _succeeds(parse: Callable[[str], object]) -> Callable[[Budget, str], bool]:
     """Turn a parser into a CEL function that reports whether a string is valid."""
 
     def run(budget: Budget, text: str) -> bool:
-        budget.walk(len(text))
+        budget.spend_scan(len(text))
         try:
             parse(text)
         except Failure:
@@ -91,21 +91,21 @@ def _with_cost(parse: Callable[[str], object]) -> Callable[[Budget, str], object
     """Turn a parser into a CEL function that charges for the string's length."""
 
     def run(budget: Budget, text: str) -> object:
-        budget.walk(len(text))
+        budget.spend_scan(len(text))
         return parse(text)
 
     return run
 
 
-addresses.add("ip(string) -> net.IP", _with_cost(_parse), paid=True, price=12)
-addresses.add("isIP(string) -> bool", _succeeds(_parse), paid=True, price=12)
-addresses.add("cidr(string) -> net.CIDR", _with_cost(_parse_network), paid=True, price=40)
-addresses.add("isCIDR(string) -> bool", _succeeds(_parse_network), paid=True, price=40)
+addresses.add("ip(string) -> net.IP", _with_cost(_parse), metered=True, base_cost=12)
+addresses.add("isIP(string) -> bool", _succeeds(_parse), metered=True, base_cost=12)
+addresses.add("cidr(string) -> net.CIDR", _with_cost(_parse_network), metered=True, base_cost=40)
+addresses.add("isCIDR(string) -> bool", _succeeds(_parse_network), metered=True, base_cost=40)
 
 
-@addresses("ip.isCanonical(string) -> bool", paid=True)
+@addresses("ip.isCanonical(string) -> bool", metered=True)
 def is_canonical(budget: Budget, text: str) -> bool:
-    budget.walk(len(text), 2)
+    budget.spend_scan(len(text), 2)
     return str(_parse(text)) == text
 
 
@@ -133,13 +133,13 @@ addresses.add("string(net.IP) -> string", str)
 addresses.add("string(net.CIDR) -> string", str)
 
 
-@addresses("(net.CIDR).containsIP(net.IP) -> bool", "(net.CIDR).containsIP(string) -> bool", paid=True)
+@addresses("(net.CIDR).containsIP(net.IP) -> bool", "(net.CIDR).containsIP(string) -> bool", metered=True)
 def contains_ip(budget: Budget, network: Network, other: Address | str) -> bool:
     budget.spend(10)
     return (_parse(other) if isinstance(other, str) else other) in network.network
 
 
-@addresses("(net.CIDR).containsCIDR(net.CIDR) -> bool", "(net.CIDR).containsCIDR(string) -> bool", paid=True)
+@addresses("(net.CIDR).containsCIDR(net.CIDR) -> bool", "(net.CIDR).containsCIDR(string) -> bool", metered=True)
 def contains_cidr(budget: Budget, network: Network, other: Network | str) -> bool:
     budget.spend(10)
     inner = _parse_network(other) if isinstance(other, str) else other

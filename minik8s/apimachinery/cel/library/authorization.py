@@ -116,7 +116,7 @@ authorization.add(
 authorization.add(f"({_RESOURCE}).labelSelector(string) -> {_RESOURCE}", lambda check, text: check)
 
 
-@authorization(f"({_PATH}).check(string) -> {_DECISION}", f"({_RESOURCE}).check(string) -> {_DECISION}", paid=True)
+@authorization(f"({_PATH}).check(string) -> {_DECISION}", f"({_RESOURCE}).check(string) -> {_DECISION}", metered=True)
 def check(budget: Budget, request: _Check, verb: str) -> Decision:
     budget.spend(_CHECK_COST)
     authorizer = request.authorizer

@@ -67,8 +67,8 @@ def format_by_name(name: str) -> Optional:
     return Optional(named_format) if named_format else NONE
 
 
-@formats(f"({_FORMAT}).validate(string) -> optional_type<list<string>>", paid=True, price=15)
+@formats(f"({_FORMAT}).validate(string) -> optional_type<list<string>>", metered=True, base_cost=15)
 def validate(budget: Budget, named_format: Format, text: str) -> Optional:
-    budget.walk(len(text), 20)
+    budget.spend_scan(len(text), 20)
     problems = named_format.problems(text)
     return Optional(problems) if problems else NONE

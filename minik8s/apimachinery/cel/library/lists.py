@@ -26,21 +26,21 @@ def _is_less(one: Any, other: Any) -> bool:
 
 def _charge_scan(budget: Budget, values: list[Any]) -> None:
     budget.spend(1 + len(values))
-    budget.walk(sum(len(value) for value in values if isinstance(value, str | bytes)))
+    budget.spend_scan(sum(len(value) for value in values if isinstance(value, str | bytes)))
 
 
-@lists(*(f"(list<{kind}>).isSorted() -> bool" for kind in _COMPARABLE), paid=True)
+@lists(*(f"(list<{kind}>).isSorted() -> bool" for kind in _COMPARABLE), metered=True)
 def is_sorted(budget: Budget, values: list[Any]) -> bool:
     _charge_scan(budget, values)
     return not any(_is_less(after, before) for before, after in pairwise(values))
 
 
-@lists(*(f"(list<{kind}>).min() -> {kind}" for kind in _COMPARABLE), paid=True)
+@lists(*(f"(list<{kind}>).min() -> {kind}" for kind in _COMPARABLE), metered=True)
 def smallest(budget: Budget, values: list[Any]) -> Any:
     return _extreme(budget, values, "min")
 
 
-@lists(*(f"(list<{kind}>).max() -> {kind}" for kind in _COMPARABLE), paid=True)
+@lists(*(f"(list<{kind}>).max() -> {kind}" for kind in _COMPARABLE), metered=True)
 def largest(budget: Budget, values: list[Any]) -> Any:
     return _extreme(budget, values, "max")
 
@@ -58,7 +58,7 @@ def _extreme(budget: Budget, values: list[Any], name: str) -> Any:
     return extreme
 
 
-@lists("(list<int>).sum() -> int", "(list<double>).sum() -> double", "(list<uint>).sum() -> uint", paid=True)
+@lists("(list<int>).sum() -> int", "(list<double>).sum() -> double", "(list<uint>).sum() -> uint", metered=True)
 def total(budget: Budget, values: list[Any]) -> Any:
     _charge_scan(budget, values)
     if {type(value) for value in values} - {int, float, UInt, Duration}:
@@ -68,18 +68,18 @@ def total(budget: Budget, values: list[Any]) -> Any:
     return convert(sum(values))
 
 
-@lists("(list<duration>).sum() -> duration", paid=True)
+@lists("(list<duration>).sum() -> duration", metered=True)
 def total_duration(budget: Budget, values: list[Any]) -> Any:
     return total(budget, values) if values else Duration(0)
 
 
-@lists("(list<dyn>).indexOf(dyn) -> int", paid=True)
+@lists("(list<dyn>).indexOf(dyn) -> int", metered=True)
 def index_of(budget: Budget, values: list[Any], wanted: Any) -> int:
     _charge_scan(budget, values)
     return next((index for index, value in enumerate(values) if equal(budget, value, wanted)), -1)
 
 
-@lists("(list<dyn>).lastIndexOf(dyn) -> int", paid=True)
+@lists("(list<dyn>).lastIndexOf(dyn) -> int", metered=True)
 def last_index_of(budget: Budget, values: list[Any], wanted: Any) -> int:
     _charge_scan(budget, values)
     return next((index for index in reversed(range(len(values))) if equal(budget, values[index], wanted)), -1)
@@ -90,15 +90,15 @@ def _contains_all(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     return all(any(equal(budget, value, other) for value in values) for other in others)
 
 
-sets.add("sets.contains(list<dyn>, list<dyn>) -> bool", _contains_all, paid=True, price=8)
+sets.add("sets.contains(list<dyn>, list<dyn>) -> bool", _contains_all, metered=True, base_cost=8)
 
 
-@sets("sets.equivalent(list<dyn>, list<dyn>) -> bool", paid=True, price=8)
+@sets("sets.equivalent(list<dyn>, list<dyn>) -> bool", metered=True, base_cost=8)
 def equivalent(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     return _contains_all(budget, values, others) and _contains_all(budget, others, values)
 
 
-@sets("sets.intersects(list<dyn>, list<dyn>) -> bool", paid=True, price=8)
+@sets("sets.intersects(list<dyn>, list<dyn>) -> bool", metered=True, base_cost=8)
 def intersects(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     budget.spend(1 + len(values) * len(others))
     return any(equal(budget, value, other) for value in values for other in others)

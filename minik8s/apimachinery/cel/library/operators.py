@@ -73,10 +73,13 @@ def divide(a: float, b: float) -> float:
 
 
 @operators(
-    "_+_(string, string) -> string", "_+_(bytes, bytes) -> bytes", "_+_(list<dyn>, list<dyn>) -> list<dyn>", paid=True
+    "_+_(string, string) -> string",
+    "_+_(bytes, bytes) -> bytes",
+    "_+_(list<dyn>, list<dyn>) -> list<dyn>",
+    metered=True,
 )
 def join(budget: Budget, a: Any, b: Any) -> Any:
-    budget.walk(len(a) + len(b))
+    budget.spend_scan(len(a) + len(b))
     if type(a) is UnorderedList:
         budget.spend(UNORDERED_ITEM_COST * (len(a) + len(b)))
         return a.joined(b)
@@ -119,14 +122,14 @@ def _register_comparisons() -> None:
         for a, b in operand_types:
             operators.add(f"_{symbol}_({a}, {b}) -> bool", compare)
         for kind in ("string", "bytes"):
-            operators.add(f"_{symbol}_({kind}, {kind}) -> bool", _with_cost(compare), paid=True)
+            operators.add(f"_{symbol}_({kind}, {kind}) -> bool", _with_cost(compare), metered=True)
 
 
 def _with_cost(compare: Callable[[Any, Any], bool]) -> Callable[[Budget, Any, Any], bool]:
     """Wrap a comparison of strings or bytes so that it charges for the shorter operand."""
 
     def run(budget: Budget, a: Any, b: Any) -> Any:
-        budget.walk(min(len(a), len(b)))
+        budget.spend_scan(min(len(a), len(b)))
         return compare(a, b)
 
     return run
@@ -134,15 +137,15 @@ def _with_cost(compare: Callable[[Any, Any], bool]) -> Callable[[Budget, Any, An
 
 _register_comparisons()
 
-operators.add("_==_(dyn, dyn) -> bool", equal, paid=True)
+operators.add("_==_(dyn, dyn) -> bool", equal, metered=True)
 
 
-@operators("_!=_(dyn, dyn) -> bool", paid=True)
+@operators("_!=_(dyn, dyn) -> bool", metered=True)
 def not_equal(budget: Budget, a: Any, b: Any) -> bool:
     return not equal(budget, a, b)
 
 
-@operators("@in(dyn, list<dyn>) -> bool", paid=True)
+@operators("@in(dyn, list<dyn>) -> bool", metered=True)
 def in_list(budget: Budget, value: Any, values: list[Any]) -> bool:
     budget.spend(len(values))
     return any(equal(budget, value, other) for other in values)
@@ -187,12 +190,12 @@ def dyn(value: Any) -> Any:
     return value
 
 
-@operators("type(dyn) -> type", price=4)
+@operators("type(dyn) -> type", base_cost=4)
 def type_of(value: Any) -> Type:
     return Type(type_name(value))
 
 
-@operators("cel.@mapInsert(map<dyn,dyn>, dyn, dyn) -> map<dyn,dyn>", price=3)
+@operators("cel.@mapInsert(map<dyn,dyn>, dyn, dyn) -> map<dyn,dyn>", base_cost=3)
 def insert(values: dict[Any, Any], key: Any, value: Any) -> dict[Any, Any]:
     """Insert an entry into a comprehension's accumulator map, in place."""
     if isinstance(key, list | dict):
@@ -203,7 +206,7 @@ def insert(values: dict[Any, Any], key: Any, value: Any) -> dict[Any, Any]:
     return values
 
 
-@operators("cel.@mapInsert(map<dyn,dyn>, map<dyn,dyn>) -> map<dyn,dyn>", paid=True)
+@operators("cel.@mapInsert(map<dyn,dyn>, map<dyn,dyn>) -> map<dyn,dyn>", metered=True)
 def insert_all(budget: Budget, values: dict[Any, Any], more: dict[Any, Any]) -> dict[Any, Any]:
     budget.spend(len(more))
     for key, value in more.items():

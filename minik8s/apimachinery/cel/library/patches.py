@@ -6,8 +6,8 @@ from minik8s.apimachinery.cel.functions import Library
 patches = Library()
 
 
-@patches("jsonpatch.escapeKey(string) -> string", paid=True)
+@patches("jsonpatch.escapeKey(string) -> string", metered=True)
 def escape_key(budget: Budget, key: str) -> str:
     """Escape a key such as ``example.com/mode`` for use in a JSON pointer."""
-    budget.walk(len(key))
+    budget.spend_scan(len(key))
     return key.replace("~", "~0").replace("/", "~1")

@@ -19,18 +19,18 @@ def _try_parse(text: str) -> Quantity | None:
         return None
 
 
-@quantities(f"quantity(string) -> {_QUANTITY}", paid=True, price=4)
+@quantities(f"quantity(string) -> {_QUANTITY}", metered=True, base_cost=4)
 def parse(budget: Budget, text: str) -> Quantity:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     try:
         return quantity.parse(text)
     except ValueError as error:
         raise Failure(str(error)) from None
 
 
-@quantities("isQuantity(string) -> bool", paid=True, price=4)
+@quantities("isQuantity(string) -> bool", metered=True, base_cost=4)
 def is_quantity(budget: Budget, text: str) -> bool:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return _try_parse(text) is not None
 
 

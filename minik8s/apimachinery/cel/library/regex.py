@@ -40,18 +40,18 @@ def _compile(pattern: str) -> Any:
         raise Failure(f"error parsing regexp: {text}") from None
 
 
-@regex("(string).find(string) -> string", paid=True)
+@regex("(string).find(string) -> string", metered=True)
 def find(budget: Budget, text: str, pattern: str) -> str:
     match = compiled(budget, text, pattern).search(text)
     return match[0] if match else ""
 
 
-@regex("(string).findAll(string) -> list<string>", paid=True)
+@regex("(string).findAll(string) -> list<string>", metered=True)
 def find_all(budget: Budget, text: str, pattern: str) -> list[str]:
     return find_some(budget, text, pattern, -1)
 
 
-@regex("(string).findAll(string, int) -> list<string>", paid=True)
+@regex("(string).findAll(string, int) -> list<string>", metered=True)
 def find_some(budget: Budget, text: str, pattern: str, limit: int) -> list[str]:
     """Return up to ``limit`` matches, or all if it is negative."""
     matches: list[str] = []

@@ -11,13 +11,13 @@ sequences = Library()
 _COMPARABLE: Final = (bool, int, UInt, float, str, bytes, Timestamp, Duration)
 
 
-@sequences("lists.range(int) -> list<int>", paid=True)
+@sequences("lists.range(int) -> list<int>", metered=True)
 def range_list(budget: Budget, count: int) -> list[int]:
     budget.spend(max(count, 0))
     return list(range(count))
 
 
-@sequences("(list<dyn>).slice(int, int) -> list<dyn>", paid=True)
+@sequences("(list<dyn>).slice(int, int) -> list<dyn>", metered=True)
 def slice_list(budget: Budget, values: list[Any], start: int, end: int) -> list[Any]:
     reason = ""
     if start < 0 or end < 0:
@@ -32,13 +32,13 @@ def slice_list(budget: Budget, values: list[Any], start: int, end: int) -> list[
     return values[start:end]
 
 
-@sequences("(list<dyn>).reverse() -> list<dyn>", paid=True)
+@sequences("(list<dyn>).reverse() -> list<dyn>", metered=True)
 def reverse(budget: Budget, values: list[Any]) -> list[Any]:
     budget.spend(len(values))
     return values[::-1]
 
 
-@sequences("(list<dyn>).flatten() -> list<dyn>", paid=True)
+@sequences("(list<dyn>).flatten() -> list<dyn>", metered=True)
 def flatten(budget: Budget, values: list[Any], depth: int = 1) -> list[Any]:
     if depth < 0:
         raise Failure("level must be non-negative")
@@ -49,10 +49,10 @@ def flatten(budget: Budget, values: list[Any], depth: int = 1) -> list[Any]:
     return flattened
 
 
-sequences.add("(list<dyn>).flatten(int) -> list<dyn>", flatten, paid=True)
+sequences.add("(list<dyn>).flatten(int) -> list<dyn>", flatten, metered=True)
 
 
-@sequences("(list<dyn>).distinct() -> list<dyn>", paid=True)
+@sequences("(list<dyn>).distinct() -> list<dyn>", metered=True)
 def distinct(budget: Budget, values: list[Any]) -> list[Any]:
     """Remove duplicates from a list, keeping the first occurrence."""
     unique: list[Any] = []
@@ -63,12 +63,12 @@ def distinct(budget: Budget, values: list[Any]) -> list[Any]:
     return unique
 
 
-@sequences("(list<dyn>).sort() -> list<dyn>", paid=True)
+@sequences("(list<dyn>).sort() -> list<dyn>", metered=True)
 def sort(budget: Budget, values: list[Any]) -> list[Any]:
     return sort_by_keys(budget, values, values)
 
 
-@sequences("(list<dyn>).@sortByAssociatedKeys(list<dyn>) -> list<dyn>", paid=True)
+@sequences("(list<dyn>).@sortByAssociatedKeys(list<dyn>) -> list<dyn>", metered=True)
 def sort_by_keys(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any]:
     """Sort ``values`` by the parallel list ``keys``. The ``sortBy`` macro expands to this."""
     if len(values) != len(keys):
@@ -80,5 +80,5 @@ def sort_by_keys(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any
         raise Failure("list elements must have the same type")
     passes = len(keys).bit_length()
     budget.spend(len(keys) * passes)
-    budget.walk(sum(len(key) for key in keys if isinstance(key, str | bytes)), passes)
+    budget.spend_scan(sum(len(key) for key in keys if isinstance(key, str | bytes)), passes)
     return [values[index] for index in sorted(range(len(keys)), key=keys.__getitem__)]

@@ -44,25 +44,25 @@ def search_cost(text: str, part: str) -> int:
     return math.ceil(len(text) / 10) * math.ceil(len(part) / 10)
 
 
-@standard("(string).contains(string) -> bool", paid=True)
+@standard("(string).contains(string) -> bool", metered=True)
 def contains(budget: Budget, text: str, part: str) -> bool:
     budget.spend(search_cost(text, part))
     return part in text
 
 
-@standard("(string).startsWith(string) -> bool", paid=True)
+@standard("(string).startsWith(string) -> bool", metered=True)
 def starts_with(budget: Budget, text: str, part: str) -> bool:
-    budget.walk(len(part))
+    budget.spend_scan(len(part))
     return text.startswith(part)
 
 
-@standard("(string).endsWith(string) -> bool", paid=True)
+@standard("(string).endsWith(string) -> bool", metered=True)
 def ends_with(budget: Budget, text: str, part: str) -> bool:
-    budget.walk(len(part))
+    budget.spend_scan(len(part))
     return text.endswith(part)
 
 
-@standard("matches(string, string) -> bool", paid=True)
+@standard("matches(string, string) -> bool", metered=True)
 def matches(budget: Budget, text: str, pattern: str) -> bool:
     return compiled(budget, text, pattern).search(text) is not None
 
@@ -138,11 +138,11 @@ _FORMATTERS: dict[type, Callable[[Any], str]] = {
         f"string({kind}) -> string"
         for kind in ("bool", "int", "uint", "double", "string", "bytes", "timestamp", "duration")
     ),
-    paid=True,
+    metered=True,
 )
 def to_string(budget: Budget, value: Any) -> str:
     if isinstance(value, bytes):
-        budget.walk(len(value))
+        budget.spend_scan(len(value))
         try:
             return value.decode()
         except UnicodeDecodeError:
@@ -150,14 +150,14 @@ def to_string(budget: Budget, value: Any) -> str:
     return _FORMATTERS.get(type(value), str)(value)
 
 
-@standard("bytes(string) -> bytes", "bytes(bytes) -> bytes", paid=True)
+@standard("bytes(string) -> bytes", "bytes(bytes) -> bytes", metered=True)
 def to_bytes(budget: Budget, value: Any) -> bytes:
-    budget.walk(len(value))
+    budget.spend_scan(len(value))
     return value if isinstance(value, bytes) else value.encode()
 
 
 @standard(
-    "timestamp(string) -> timestamp", "timestamp(int) -> timestamp", "timestamp(timestamp) -> timestamp", price=25
+    "timestamp(string) -> timestamp", "timestamp(int) -> timestamp", "timestamp(timestamp) -> timestamp", base_cost=25
 )
 def to_timestamp(value: Any) -> Timestamp:
     if isinstance(value, Timestamp):
@@ -168,7 +168,7 @@ def to_timestamp(value: Any) -> Timestamp:
     return parsed
 
 
-@standard("duration(string) -> duration", "duration(int) -> duration", "duration(duration) -> duration", price=25)
+@standard("duration(string) -> duration", "duration(int) -> duration", "duration(duration) -> duration", base_cost=25)
 def to_duration(value: Any) -> Duration:
     if not isinstance(value, str):
         return duration(value)
@@ -213,9 +213,11 @@ def _in_zone(moment: Timestamp, zone: str) -> datetime:
 
 
 for _name, _accessor in _TIMESTAMP_ACCESSORS.items():
-    standard.add(f"(timestamp).{_name}() -> int", lambda t, accessor=_accessor: accessor(t.datetime()), price=6)
+    standard.add(f"(timestamp).{_name}() -> int", lambda t, accessor=_accessor: accessor(t.datetime()), base_cost=6)
     standard.add(
-        f"(timestamp).{_name}(string) -> int", lambda t, zone, accessor=_accessor: accessor(_in_zone(t, zone)), price=25
+        f"(timestamp).{_name}(string) -> int",
+        lambda t, zone, accessor=_accessor: accessor(_in_zone(t, zone)),
+        base_cost=25,
     )
 #: Nanoseconds in the unit of each duration accessor.
 _DURATION_UNITS = {"getHours": 3600 * 10**9, "getMinutes": 60 * 10**9, "getSeconds": 10**9, "getMilliseconds": 10**6}
@@ -278,7 +280,7 @@ def last(values: list[Any]) -> Optional:
     return find(values, len(values) - 1)
 
 
-@standard("optional.unwrap(list<dyn>) -> list<dyn>", "(list<dyn>).unwrapOpt() -> list<dyn>", paid=True)
+@standard("optional.unwrap(list<dyn>) -> list<dyn>", "(list<dyn>).unwrapOpt() -> list<dyn>", metered=True)
 def unwrap(budget: Budget, values: list[Optional]) -> list[Any]:
     budget.spend(len(values))
     if any(type(item) is not Optional for item in values):

@@ -29,12 +29,12 @@ def char_at(text: str, place: int) -> str:
     return text[place : place + 1]
 
 
-@strings("(string).indexOf(string) -> int", paid=True)
+@strings("(string).indexOf(string) -> int", metered=True)
 def index_of(budget: Budget, text: str, part: str) -> int:
     return index_from(budget, text, part, 0)
 
 
-@strings("(string).indexOf(string, int) -> int", paid=True)
+@strings("(string).indexOf(string, int) -> int", metered=True)
 def index_from(budget: Budget, text: str, part: str, start: int) -> int:
     budget.spend(search_cost(text, part))
     if not part:
@@ -44,14 +44,14 @@ def index_from(budget: Budget, text: str, part: str, start: int) -> int:
     return text.find(part, start)
 
 
-@strings("(string).lastIndexOf(string) -> int", paid=True)
+@strings("(string).lastIndexOf(string) -> int", metered=True)
 def last_index_of(budget: Budget, text: str, part: str) -> int:
     if not part:
         return len(text)
     return last_index_from(budget, text, part, len(text) - 1) if text else -1
 
 
-@strings("(string).lastIndexOf(string, int) -> int", paid=True)
+@strings("(string).lastIndexOf(string, int) -> int", metered=True)
 def last_index_from(budget: Budget, text: str, part: str, start: int) -> int:
     budget.spend(search_cost(text, part))
     if not part:
@@ -61,48 +61,48 @@ def last_index_from(budget: Budget, text: str, part: str, start: int) -> int:
     return text.rfind(part, 0, start + len(part)) if start < len(text) else -1
 
 
-@strings("(string).lowerAscii() -> string", paid=True)
+@strings("(string).lowerAscii() -> string", metered=True)
 def lower(budget: Budget, text: str) -> str:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return text.translate(_LOWER)
 
 
-@strings("(string).upperAscii() -> string", paid=True)
+@strings("(string).upperAscii() -> string", metered=True)
 def upper(budget: Budget, text: str) -> str:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return text.translate(_UPPER)
 
 
-@strings("(string).trim() -> string", paid=True)
+@strings("(string).trim() -> string", metered=True)
 def trim(budget: Budget, text: str) -> str:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return text.strip(_SPACE)
 
 
-@strings("(string).replace(string, string) -> string", paid=True)
+@strings("(string).replace(string, string) -> string", metered=True)
 def replace(budget: Budget, text: str, old: str, new: str) -> str:
     return replace_some(budget, text, old, new, -1)
 
 
-@strings("(string).replace(string, string, int) -> string", paid=True)
+@strings("(string).replace(string, string, int) -> string", metered=True)
 def replace_some(budget: Budget, text: str, old: str, new: str, limit: int) -> str:
     """Replace up to ``limit`` occurrences of ``old``, or all if it is negative. The result can be huge, so its size is
     charged to the cost budget before it is built.
     """
-    budget.walk(len(text), 2)
+    budget.spend_scan(len(text), 2)
     count = text.count(old) if limit < 0 else min(limit, text.count(old))
-    budget.walk(count * len(new))
+    budget.spend_scan(count * len(new))
     return text.replace(old, new, limit)
 
 
-@strings("(string).split(string) -> list<string>", paid=True)
+@strings("(string).split(string) -> list<string>", metered=True)
 def split(budget: Budget, text: str, separator: str) -> list[str]:
     return split_some(budget, text, separator, -1)
 
 
-@strings("(string).split(string, int) -> list<string>", paid=True)
+@strings("(string).split(string, int) -> list<string>", metered=True)
 def split_some(budget: Budget, text: str, separator: str, limit: int) -> list[str]:
-    budget.walk(len(text), 2)
+    budget.spend_scan(len(text), 2)
     if limit == 0:
         return []
     budget.spend(text.count(separator) if limit < 0 else min(limit, text.count(separator)))
@@ -111,14 +111,14 @@ def split_some(budget: Budget, text: str, separator: str, limit: int) -> list[st
     return list(text) if limit < 0 or limit >= len(text) else [*text[: limit - 1], text[limit - 1 :]]
 
 
-@strings("(string).substring(int) -> string", paid=True)
+@strings("(string).substring(int) -> string", metered=True)
 def tail(budget: Budget, text: str, start: int) -> str:
     return substring(budget, text, start, len(text))
 
 
-@strings("(string).substring(int, int) -> string", paid=True)
+@strings("(string).substring(int, int) -> string", metered=True)
 def substring(budget: Budget, text: str, start: int, end: int) -> str:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     for index in (start, end):
         if not 0 <= index <= len(text):
             raise Failure(f"index out of range: {index}")
@@ -127,33 +127,33 @@ def substring(budget: Budget, text: str, start: int, end: int) -> str:
     return text[start:end]
 
 
-@strings("(list<string>).join() -> string", paid=True)
+@strings("(list<string>).join() -> string", metered=True)
 def join(budget: Budget, texts: list[str]) -> str:
     return join_with(budget, texts, "")
 
 
-@strings("(list<string>).join(string) -> string", paid=True)
+@strings("(list<string>).join(string) -> string", metered=True)
 def join_with(budget: Budget, texts: list[str], separator: str) -> str:
     budget.spend(len(texts))
     if any(type(text) is not str for text in texts):
         raise Failure(f"join: invalid input: {next(text for text in texts if type(text) is not str)}")
-    budget.walk(sum(map(len, texts)) + len(texts) * len(separator), 2)
+    budget.spend_scan(sum(map(len, texts)) + len(texts) * len(separator), 2)
     return separator.join(texts)
 
 
-@strings("strings.quote(string) -> string", paid=True, price=4)
+@strings("strings.quote(string) -> string", metered=True, base_cost=4)
 def quoted(budget: Budget, text: str) -> str:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return quote(text)
 
 
 # --- format --------------------------------------------------------------------------------------------------------
 
 
-@strings("(string).format(list<dyn>) -> string", paid=True)
+@strings("(string).format(list<dyn>) -> string", metered=True)
 def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
     """Implement ``format`` with the verbs ``%s %d %f %e %b %x %X %o``, and a precision for ``%f`` and ``%e``."""
-    budget.walk(len(pattern))
+    budget.spend_scan(len(pattern))
     output: list[str] = []
     rest = pattern
     used = 0
@@ -170,7 +170,7 @@ def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
                 raise Failure(f"index {used} out of range")
             precision, clause, rest = _parse_clause(rest)
             output.append(_format_clause(budget, clause, precision, arguments[used]))
-            budget.walk(len(output[-1]))
+            budget.spend_scan(len(output[-1]))
             used += 1
     return "".join(output)
 
@@ -218,7 +218,7 @@ def text_of(budget: Budget, value: Any) -> str:
 
 def _format_nested(budget: Budget, value: Any) -> str:
     text = text_of(budget, value)
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     if isinstance(value, str) or (isinstance(value, float) and not math.isfinite(value)):
         return quote(text)
     return "b" + quote(text) if isinstance(value, bytes) else text

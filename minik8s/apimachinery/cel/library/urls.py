@@ -54,9 +54,9 @@ class Url:
         return hash((self.host, self.path, self.query))
 
 
-@urls(f"url(string) -> {_URL}", paid=True, price=25)
+@urls(f"url(string) -> {_URL}", metered=True, base_cost=25)
 def url(budget: Budget, text: str) -> Url:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     if reason := url_error(text):
         raise Failure(f"URL parse error during conversion from string: {reason}")
     try:
@@ -65,9 +65,9 @@ def url(budget: Budget, text: str) -> Url:
         raise Failure(f"URL parse error during conversion from string: {error}") from None
 
 
-@urls("isURL(string) -> bool", paid=True, price=25)
+@urls("isURL(string) -> bool", metered=True, base_cost=25)
 def is_url(budget: Budget, text: str) -> bool:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return not url_error(text)
 
 
@@ -78,7 +78,7 @@ urls.add(f"({_URL}).getPort() -> string", lambda url: url.port)
 urls.add(f"({_URL}).getEscapedPath() -> string", lambda url: url.path)
 
 
-@urls(f"({_URL}).getQuery() -> map<string,list<string>>", paid=True, price=20)
+@urls(f"({_URL}).getQuery() -> map<string,list<string>>", metered=True, base_cost=20)
 def get_query(budget: Budget, url: Url) -> dict[str, list[str]]:
-    budget.walk(len(url.query), 2)
+    budget.spend_scan(len(url.query), 2)
     return parse_qs(url.query, keep_blank_values=True)

@@ -81,24 +81,24 @@ def normal(text: str) -> str:
     return ".".join([*parts, "0", "0"][:3])
 
 
-@versions(f"semver(string) -> {_SEMVER}", paid=True, price=30)
+@versions(f"semver(string) -> {_SEMVER}", metered=True, base_cost=30)
 def semver(budget: Budget, text: str) -> Semver:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return parse(text)
 
 
-@versions(f"semver(string, bool) -> {_SEMVER}", paid=True, price=30)
+@versions(f"semver(string, bool) -> {_SEMVER}", metered=True, base_cost=30)
 def semver_normal(budget: Budget, text: str, normalize: bool) -> Semver:
-    budget.walk(len(text))
+    budget.spend_scan(len(text))
     return parse(normal(text) if normalize else text)
 
 
-@versions("isSemver(string) -> bool", paid=True, price=30)
+@versions("isSemver(string) -> bool", metered=True, base_cost=30)
 def is_semver(budget: Budget, text: str) -> bool:
     return is_semver_normal(budget, text, False)
 
 
-@versions("isSemver(string, bool) -> bool", paid=True, price=30)
+@versions("isSemver(string, bool) -> bool", metered=True, base_cost=30)
 def is_semver_normal(budget: Budget, text: str, normalize: bool) -> bool:
     try:
         semver_normal(budget, text, normalize)
