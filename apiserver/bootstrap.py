@@ -242,9 +242,9 @@ class _ClusterAuthenticationInfo:
     async def _merge_into(self, current: Object) -> Object:
         new = copy_of(current)
         data = new.setdefault("data", {})
-        for field, own in self._own_data.items():
+        for field, own_value in self._own_data.items():
             merge = authorities if field.endswith("-ca-file") else names
-            data[field] = merge(data.get(field, ""), own)
+            data[field] = merge(data.get(field, ""), own_value)
         return new
 
 
@@ -263,9 +263,11 @@ def names(published: str, own: str) -> str:
         others = orjson.loads(published or "[]")
     except ValueError:
         others = []
-    ours = orjson.loads(own)
-    theirs = [name for name in others if isinstance(name, str) and name not in ours] if isinstance(others, list) else []
-    return orjson.dumps([*theirs, *ours]).decode()
+    own_names = orjson.loads(own)
+    other_names = (
+        [name for name in others if isinstance(name, str) and name not in own_names] if isinstance(others, list) else []
+    )
+    return orjson.dumps([*other_names, *own_names]).decode()
 
 
 def _is_unexpired(certificate: str) -> bool:

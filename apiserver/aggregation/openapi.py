@@ -102,8 +102,8 @@ def _references(node: Any) -> list[str]:
         return [name for item in node for name in _references(item)]
     if not isinstance(node, dict):
         return []
-    own = [node["$ref"].removeprefix(_PREFIX)] if isinstance(node.get("$ref"), str) else []
-    return own + [name for value in node.values() for name in _references(value)]
+    direct = [node["$ref"].removeprefix(_PREFIX)] if isinstance(node.get("$ref"), str) else []
+    return direct + [name for value in node.values() for name in _references(value)]
 
 
 def _renamed(node: Any, names: dict[str, str]) -> Any:

@@ -114,8 +114,8 @@ def _references(node: Any) -> list[str]:
     if isinstance(node, list):
         return [name for item in node for name in _references(item)]
     if isinstance(node, dict):
-        own = [node["$ref"]] if isinstance(node.get("$ref"), str) else []
-        return own + [name for value in node.values() for name in _references(value)]
+        direct = [node["$ref"]] if isinstance(node.get("$ref"), str) else []
+        return direct + [name for value in node.values() for name in _references(value)]
     return []
 
 

@@ -15,7 +15,7 @@ import orjson
 
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema.generate import load
-from minik8s.apiserver.openapi import values
+from minik8s.apiserver.openapi import documents, values
 
 HERE = Path(__file__).parent
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1."
@@ -66,15 +66,6 @@ def _clean(node: Any) -> Any:
     return cleaned
 
 
-def _references(node: Any) -> list[str]:
-    if isinstance(node, list):
-        return [name for item in node for name in _references(item)]
-    if isinstance(node, dict):
-        own = [node["$ref"]] if isinstance(node.get("$ref"), str) else []
-        return own + [name for value in node.values() for name in _references(value)]
-    return []
-
-
 def generate() -> dict[str, Any]:
     """Return all definitions reachable from the served kinds, their lists and the shared types."""
     source = {name: _clean(schema) for name, schema in load().items()}
@@ -83,23 +74,17 @@ def generate() -> dict[str, Any]:
     for name, schema in source.items():
         for kind in schema.get("x-kubernetes-group-version-kind", ()):
             by_kind.setdefault((kind["group"], kind["version"], kind["kind"]), name)
-    pending = list(_SHARED_TYPES)
+    roots = list(_SHARED_TYPES)
     for resource in RESOURCES:
         for kind in (resource.kind, resource.list_kind):
             definition = by_kind.get((resource.group, resource.version, kind))
             if definition is not None:
-                pending.append(definition)
-    reachable: dict[str, Any] = {}
-    while pending:
-        name = pending.pop()
-        if name not in reachable and name in source:
-            reachable[name] = source[name]
-            pending += _references(source[name])
-    return dict(sorted(reachable.items()))
+                roots.append(definition)
+    return documents.reachable_definitions(roots, source)
 
 
 def _write(name: str, data: Any) -> None:
-    with (HERE / name).open("wb") as out, gzip.GzipFile("", "wb", 9, out, mtime=0) as packed:
+    with (HERE / name).open("wb") as file, gzip.GzipFile("", "wb", 9, file, mtime=0) as packed:
         packed.write(orjson.dumps(data))
 
 

@@ -233,16 +233,16 @@ class Paths:
         rendered["parameters"].append(parameter)
         rendered["consumes"] = list(types)
 
-    def _response(self, description: str, answer: str | None) -> Object:
-        """Build an OpenAPI response object whose body has the schema definition named ``answer``. If ``answer`` is None
+    def _response(self, description: str, definition: str | None) -> Object:
+        """Build an OpenAPI response object whose body has the schema definition named ``definition``. If that is None
         the response has no schema; if it is empty, the body is a string.
         """
-        if answer is None:
+        if definition is None:
             return {"description": description}
-        schema: Object = {"$ref": self._prefix + answer} if answer else {"type": "string"}
+        schema: Object = {"$ref": self._prefix + definition} if definition else {"type": "string"}
         if not self._v3:
             return {"description": description, "schema": schema}
-        media = "application/json" if answer else "*/*"
+        media = "application/json" if definition else "*/*"
         return {"description": description, "content": {media: {"schema": schema}}}
 
 

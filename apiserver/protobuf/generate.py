@@ -88,7 +88,7 @@ def main(folders: Iterable[str]) -> int:
     checkouts = {path.name: path for path in map(Path, folders)}
     others = [checkouts[name] / "pkg/apis" / folder / "generated.proto" for folder, name in _OTHER_REPOSITORIES.items()]
     data = orjson.dumps(generate(checkouts["api"], checkouts["apimachinery"], others))
-    with (HERE / "fields.json.gz").open("wb") as out, gzip.GzipFile("", "wb", 9, out, mtime=0) as packed:
+    with (HERE / "fields.json.gz").open("wb") as output, gzip.GzipFile("", "wb", 9, output, mtime=0) as packed:
         packed.write(data)
     return 0
 

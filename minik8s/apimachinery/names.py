@@ -49,8 +49,8 @@ def between(low: int, high: int) -> str:
 def _regex_error(message: str, pattern: str, *examples: str) -> str:
     if not examples:
         return f"{message} (regex used for validation is '{pattern}')"
-    shown = " or ".join(f"'{e}', " for e in examples)
-    return f"{message} (e.g. {shown}regex used for validation is '{pattern}')"
+    quoted_examples = " or ".join(f"'{example}', " for example in examples)
+    return f"{message} (e.g. {quoted_examples}regex used for validation is '{pattern}')"
 
 
 _QUALIFIED_ERROR = _regex_error(_QUALIFIED_MESSAGE, _QUALIFIED, "MyName", "my.name", "123-abc")

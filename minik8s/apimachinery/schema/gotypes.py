@@ -144,11 +144,11 @@ def facts(schemas: dict[str, Any], types: dict[str, list[Field]], off: frozenset
 def unknown(schemas: dict[str, Any], types: dict[str, list[Field]]) -> Iterator[str]:
     """Yield the schema fields that have no matching Go field, so that their encoding and feature gate are unknown."""
     for definition in sorted(schemas.keys() & types.keys()):
-        known = {"apiVersion", "kind", *(field.name for field in all_fields(definition, types))}
+        go_fields = {"apiVersion", "kind", *(field.name for field in all_fields(definition, types))}
         yield from (
             f"{definition.rpartition('.')[2]}.{name}"
             for name in schemas[definition].get("properties", ())
-            if name not in known
+            if name not in go_fields
         )
 
 

@@ -71,21 +71,22 @@ class _CostEstimator:
 
     def list_of(self, node: ListOf) -> Estimate:
         elements = [self.estimate(element) for element in node.elements]
-        entries = Entries(True, ONE, _union(element.length for element in elements))
+        entries = Entries(is_list=True, keys=ONE, values=_union(element.length for element in elements))
         cost = sum((element.cost for element in elements), _LIST_CREATE_COST)
         return Estimate(cost, self._tree.type_of(node), size=exactly(len(elements)), entries=entries)
 
     def map_of(self, node: MapOf) -> Estimate:
         keys = [self.estimate(key) for key, _, _ in node.entries]
         values = [self.estimate(value) for _, value, _ in node.entries]
-        entries = Entries(False, _union(key.length for key in keys), _union(value.length for value in values))
+        key_sizes = _union(key.length for key in keys)
+        value_sizes = _union(value.length for value in values)
+        entries = Entries(is_list=False, keys=key_sizes, values=value_sizes)
         cost = sum((part.cost for part in (*keys, *values)), _MAP_CREATE_COST)
         return Estimate(cost, self._tree.type_of(node), size=exactly(len(keys)), entries=entries)
 
     def struct(self, node: StructOf) -> Estimate:
-        return self._estimate_at(
-            node, sum((self.estimate(value).cost for _, value, _ in node.fields), _STRUCT_CREATE_COST)
-        )
+        costs = (self.estimate(value).cost for _, value, _ in node.fields)
+        return self._estimate_at(node, sum(costs, _STRUCT_CREATE_COST))
 
     # --- calls --------------------------------------------------------------------------------------------------------
 
@@ -126,11 +127,13 @@ class _CostEstimator:
     # --- macros -------------------------------------------------------------------------------------------------------
 
     def comprehension(self, node: Comprehension) -> Estimate:
+        """Estimate a loop, whose condition and step run once for each item of its range."""
         values = self.estimate(node.range)
         start = self.estimate(node.start)
         outer = self._locals
         self._locals = {**outer, node.accumulator: start}
-        if node.range == ListOf([], set()) and node.condition == Constant(False):  # a variable binding
+        is_binding = node.range == ListOf([], set()) and node.condition == Constant(False)  # the macro ``cel.bind``
+        if is_binding:
             result = self.estimate(node.result)
             self._locals = outer
             return replace(result, cost=values.cost + start.cost + result.cost, path=())
@@ -150,6 +153,7 @@ class _CostEstimator:
 
 
 def _union(sizes: Iterable[Bounds]) -> Bounds:
+    """Return the smallest interval that contains all sizes, or zero if there are none."""
     union = EMPTY
     for size in sizes:
         union |= size
@@ -178,10 +182,10 @@ def _logical(left: Estimate, right: Estimate) -> Estimate:
 
 
 def _conditional(condition: Estimate, if_true: Estimate, if_false: Estimate) -> Estimate:
+    """Estimate ``?:``, which evaluates the condition and one of the branches."""
+    cost = condition.cost + (if_true.cost | if_false.cost)
     entries = union_entries(if_true.entries, if_false.entries)
-    return Estimate(
-        condition.cost + (if_true.cost | if_false.cost), size=if_true.length | if_false.length, entries=entries
-    )
+    return Estimate(cost, size=if_true.length | if_false.length, entries=entries)
 
 
 _INDEX_PATHS: Final = {"index_list": "@items", "index_map": "@values"}

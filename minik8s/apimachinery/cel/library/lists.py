@@ -13,13 +13,13 @@ sets = Library()
 _COMPARABLE = ("int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes")
 
 
-def _is_less(one: Any, other: Any) -> bool:
+def _is_less(left: Any, right: Any) -> bool:
     """Report whether ``one`` is less than ``other``. Raises Failure if they are not comparable."""
-    kinds = {type(one), type(other)}
-    if isinstance(one, list) or (len(kinds) > 1 and not kinds <= {int, UInt, float}):
+    kinds = {type(left), type(right)}
+    if isinstance(left, list) or (len(kinds) > 1 and not kinds <= {int, UInt, float}):
         raise Failure(NO_SUCH_OVERLOAD)
     try:
-        return bool(one < other)
+        return bool(left < right)
     except TypeError:
         raise Failure(NO_SUCH_OVERLOAD) from None
 
