@@ -234,10 +234,12 @@ async def _ls(images: ImageBackend, options: argparse.Namespace) -> None:
 
 def _explain(error: Exception, store: str | None) -> str:
     """Return an error's message. For a full disk, it names the folder and the remedy."""
+    from minik8s.kubelet.images._layers import LayerTooLarge
+
     folder = Path(store or tempfile.gettempdir())
     if isinstance(error, OSError) and error.errno in statefile.NO_SPACE:
         return diskspace.no_space(folder)
-    is_unexplained = diskspace.is_full(folder) and diskspace.no_space(folder) not in str(error)
+    is_unexplained = diskspace.is_full(folder) and not isinstance(error, LayerTooLarge)
     return f"{error}\n{diskspace.no_space(folder)}" if is_unexplained else str(error)
 
 

@@ -37,6 +37,10 @@ _RESERVE_DIVISOR = 10  # an image may take all of the free disk but a tenth
 HOST_LAYER = "host-"
 
 
+class LayerTooLarge(RuntimeServiceError):
+    """A layer does not fit on the store's disk. The message includes the remedy."""
+
+
 def layer_name(diff_id: str) -> str:
     """Return a layer's 24-character directory name, short enough for 127 layers to fit in a page of overlayfs options.
 
@@ -106,7 +110,7 @@ class LayerStore:
                 return
             if blob.size > self._free_bytes() - reserve:
                 too_large = f"layer {blob.digest} has {blob.size} bytes, more than the disk has for it"
-                raise RuntimeServiceError(f"{too_large}; {diskspace.no_space(self._root)}")
+                raise LayerTooLarge(f"{too_large}; {diskspace.no_space(self._root)}")
             file = self._root / "blobs" / hexadecimal(blob.digest)
             await source.blob(blob, file)
             unpacked = target.with_name(name + ".new")

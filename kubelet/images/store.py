@@ -90,6 +90,7 @@ class ImageStore:
     # Lookups
 
     def images(self) -> list[Image]:
+        """Return all images. Those that any node's containers use count as pinned."""
         used = self._in_use()
         images = [self._image(image_id, entry) for image_id, entry in self._index.entries().items()]
         for image in images:
@@ -107,6 +108,7 @@ class ImageStore:
         return Image(image_id, list(entry["repo_tags"]), list(entry["repo_digests"]), entry["size"], user, pinned)
 
     def files(self, name: str) -> ImageFiles | None:
+        """Return an image's layers and configuration, or None if it is not stored."""
         image_id = self._index.find(name)
         if image_id is None:
             return None
@@ -130,7 +132,9 @@ class ImageStore:
     async def damage(self, name: str) -> str:
         """Return a message with the remedy if files of an image are missing or truncated, else an empty string."""
         image_id = self._index.find(name)
-        for layer in layer_names(self._index.entries()[image_id]) if image_id else ():
+        if image_id is None:
+            return ""
+        for layer in layer_names(self._index.entries()[image_id]):
             if await self._layers.is_broken(layer):
                 return f"the files of image {name} in {self.layers / layer} are damaged: {REMEDY.format('it')}"
         return ""
@@ -203,6 +207,7 @@ class ImageStore:
             return await self._pull(reference, login, server)
 
     async def _pull(self, reference: Reference, auth: dict[str, str] | None, endpoint: "Endpoint | None") -> str:
+        """Pull from one endpoint. If the store already has the manifest's digest, only the name is recorded."""
         async with Registry(reference, auth, endpoint) as registry:
             tag_or_digest = reference.digest or reference.tag
             digest = await registry.resolve(tag_or_digest)
@@ -329,7 +334,8 @@ class ImageStore:
         held = self._read_in_use()
         if held - images.keys():
             return  # the index was lost, so the layers of running containers are unknown
-        for image_id in [image_id for image_id, entry in images.items() if is_replaced(entry) and image_id not in held]:
+        replaced = {image_id for image_id, entry in images.items() if is_replaced(entry)}
+        for image_id in replaced - held:
             del images[image_id]
         needed = {name for entry in images.values() for name in layer_names(entry)}
         mounted = {name for image_id in held for name in layer_names(images[image_id])}
