@@ -95,7 +95,7 @@ def test_mount_points_below_a_shared_volume_are_not_made_on_the_host(
     (root / "data" / "way").mkdir(parents=True)
     at_the_first_call(monkeypatch, "mkdir", lambda: swap(root / "data" / "way", secret))
     with contextlib.suppress(OSError):
-        rootfs._target(str(root), "/data/way/made", directory=True)
+        rootfs._create_mount_point(str(root), "/data/way/made", directory=True)
     assert sorted(os.listdir(secret)) == ["key"]
 
 
