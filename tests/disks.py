@@ -29,16 +29,18 @@ def loop_device(folder: Path, size: int = 1 << 20) -> Iterator[str]:
 class ScratchDisk:
     """An ext4 file system in a file, mounted at ``path``, that can fill up or lose power. Needs root.
 
-    ``prefix`` runs a command in another mount namespace, in which the disk is then mounted too.
+    ``prefix`` runs a command in another mount namespace, in which the disk is then mounted too. ``reserved`` is
+    the percentage of blocks that only root may use, and that do not count as free.
     """
 
-    def __init__(self, folder: Path, megabytes: int, prefix: tuple[str, ...] = ()) -> None:
+    def __init__(self, folder: Path, megabytes: int, prefix: tuple[str, ...] = (), reserved: int = 0) -> None:
         self.path = folder / "disk"
         self._image = folder / "disk.img"
         self._prefix = prefix
         self.path.mkdir()
         _run("truncate", f"--size={megabytes}M", self._image)
-        _run("mke2fs", "-t", "ext4", "-q", "-b4096", "-m0", "-Elazy_itable_init=0,lazy_journal_init=1", self._image)
+        options = ("-b4096", f"-m{reserved}", "-Elazy_itable_init=0,lazy_journal_init=1")
+        _run("mke2fs", "-t", "ext4", "-q", *options, self._image)
         self._mount()
 
     def _mount(self) -> None:

@@ -178,7 +178,8 @@ def lan():
 
 @contextlib.contextmanager
 def host(lan, name, place, **words):
-    with contextlib.closing(ScratchDisk(place, 300, lan.on(name))) as disk:
+    # A restarting store frees its log's 16 MiB for a moment. With a larger reserve, the disk still counts as full.
+    with contextlib.closing(ScratchDisk(place, 330, lan.on(name), reserved=10)) as disk:
         machine_on_host = Server(disk, lan.on(name), address=lan.addresses[name], **words)
         try:
             yield machine_on_host

@@ -27,6 +27,12 @@ kill -KILL $(cat /proc/$supervisor/task/*/children | tr ' ' '\\n' | grep -vx $st
 ) 2>/dev/null &"""
 
 
+@pytest.fixture(scope="module", autouse=True)
+def installed():
+    """Let the launcher update its environment now: that leaves a compiler running, which would count as left behind."""
+    subprocess.run([LAUNCHER, "--help"], stdout=subprocess.DEVNULL, check=True)
+
+
 @pytest.mark.parametrize(
     ("before", "flags", "error"),
     [
