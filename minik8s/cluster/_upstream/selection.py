@@ -32,9 +32,11 @@ def locate(path: str, folder: Path) -> str:
 
 def merged(stored: dict[str, str], given: dict[str, str]) -> dict[str, str]:
     """Apply ``given`` to the ``stored`` setting. A component's entry replaces the stored ones of its processes."""
-    found = {name: path for name, path in stored.items() if component_of(name) not in given} | given
+    binaries = {name: path for name, path in stored.items() if component_of(name) not in given} | given
     return {
-        name: path for name, path in found.items() if path or (name not in BINARIES and found.get(component_of(name)))
+        name: path
+        for name, path in binaries.items()
+        if path or (name not in BINARIES and binaries.get(component_of(name)))
     }
 
 
