@@ -194,7 +194,7 @@ def test_enum_fields_publish_their_allowed_values() -> None:
 
 
 def test_documented_delete_responses_match_the_handlers() -> None:
-    from minik8s.apiserver.handlers.delete import _ANSWER_WITH_OBJECT
+    from minik8s.apiserver.handlers.delete import _RETURNS_OBJECT
 
     documented = set()
     for resource in RESOURCES:
@@ -203,7 +203,7 @@ def test_documented_delete_responses_match_the_handlers() -> None:
         if answer and not answer.endswith(".v1.Status"):
             documented.add(resource.group_resource)
     # kube-apiserver, too, documents a Status for a namespace and returns the object.
-    assert documented == _ANSWER_WITH_OBJECT - {"namespaces"}
+    assert documented == _RETURNS_OBJECT - {"namespaces"}
 
 
 def test_every_enum_with_meanings_is_in_the_schemas():
