@@ -68,6 +68,7 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
         progress.done(f"found the cluster at {server}: its CA and the token are verified")
         home.create()
         try:
+            _relocation.record_location(home)  # or the cluster's CA and API port could make it look like a copy
             statefile.write(home.pki / "ca.crt", authority, mode=0o644)
             target = bootstrap.JoinTarget(server, first, options.node)
             spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
