@@ -1,5 +1,5 @@
-"""What pyproject.toml cannot express: packages below one name from several directories, dependencies that musl has no wheel for,
-and the API's field descriptions, which the build takes from another package.
+"""What pyproject.toml cannot express: packages below one name from several directories, dependencies that musl has no
+wheel for, and the API's field descriptions, which the build takes from another package.
 
 A wheel for publishing must be built where all of them exist, such as Debian on x86_64.
 """
@@ -21,7 +21,8 @@ TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy",
 class PlatformDistribution(Distribution):
     def parse_config_files(self, *args, **kwargs):
         super().parse_config_files(*args, **kwargs)
-        self.install_requires = self.metadata.install_requires = installable(self.install_requires)
+        self.install_requires = installable(self.install_requires)
+        self.metadata.install_requires = self.install_requires
 
 
 class BuildWithDescriptions(build_py):

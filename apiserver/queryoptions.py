@@ -42,7 +42,7 @@ class QueryOptions(BaseModel):
     repeated: ClassVar[tuple[str, ...]] = ()
 
     @classmethod
-    def of(cls, request: Request) -> Self:
+    def from_request(cls, request: Request) -> Self:
         """Parse the request's query string into these options. Raise 400 if a numeric parameter is not an integer."""
         if not request.query:
             return cls._defaults()

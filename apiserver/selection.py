@@ -53,7 +53,7 @@ class Selection:
 def select(request: Request, strategy: Strategy) -> Selection:
     """Build the selection from a request's path and query. Raises 400 for an invalid selector or field."""
     info = request.info
-    options = SelectorOptions.of(request)
+    options = SelectorOptions.from_request(request)
     scope = f"{info.namespace}/" if info.namespace and strategy.resource.namespaced else ""
     if info.name:
         scope += info.name  # a watch of one object by its path

@@ -108,52 +108,71 @@ def _parser() -> argparse.ArgumentParser:
 
 def main(argv: list[str]) -> int:
     parser = _parser()
-    options, rest = parser.parse_known_args(argv)
-    tiers = [flag for flag, given in (("--quick", options.quick), ("--changed", options.changed)) if given]
-    if options.since is not None:
-        tiers.append(f"--since={options.since}")
+    options, pytest_arguments = parser.parse_known_args(argv)
+    selectors = _selector_flags(options)
     modes = [f"--{name}" for name in ("all", "long", "guest", "checks") if getattr(options, name)]
-    given_together = [*tiers[:1], *modes]
-    if len(given_together) > 1:
-        parser.error(f"{given_together[0]} cannot go with {given_together[1]}")
+    exclusive = [*selectors[:1], *modes]
+    if len(exclusive) > 1:
+        parser.error(f"{exclusive[0]} cannot go with {exclusive[1]}")
     if not (ROOT / "tests").is_dir():
         print("error: the tests are not installed; run ./mk8s test in a clone of the project", file=sys.stderr)
         return 1
     if options.guest and os.geteuid() != 0:
         print("error: building the guest needs root: sudo ./mk8s test --guest", file=sys.stderr)
         return 1
+
     os.chdir(ROOT)
-    processes = _Processes()
     if options.checks:
+        processes = _Processes()
         passed = [_passes(processes, name, command) for name, command in (*CHECKS, BESIDE_THE_TESTS)]
         return 0 if all(passed) else 1
+
     os.environ["PATH"] = os.pathsep.join([str(prerequisites.TOOLS), os.environ.get("PATH", os.defpath)])
-    # A selection of tests runs with the programs that the machine has, and without the checks.
-    whole = not options.guest and not tiers and not any(map(_SELECTS.fullmatch, rest))
-    with_checks = whole and not options.long
-    advice = ""
     if options.guest:
-        advice = prerequisites.ensure(prerequisites.GUEST)
-    elif whole:
-        advice = prerequisites.ensure(prerequisites.SUITE if modes else prerequisites._DEFAULT_TIER)
+        command = _pytest(options.no_skips, pytest_arguments, options.guest)
+        return _run(command, prerequisites.ensure(prerequisites.GUEST))
+
+    command = _pytest(options.no_skips, [*selectors, *modes, *pytest_arguments])
+    if selectors or any(map(_SELECTS.fullmatch, pytest_arguments)):
+        # A selection of tests runs with the programs that the machine has, and without the checks.
+        return _run(command)
+    advice = prerequisites.ensure(prerequisites.SUITE if modes else prerequisites._DEFAULT_TIER)
+    return _run(command, advice, whole=True, with_checks=not options.long)
+
+
+def _selector_flags(options: argparse.Namespace) -> list[str]:
+    """Return the given flags that select test files, for pytest."""
+    flags = [f"--{name}" for name in ("quick", "changed") if getattr(options, name)]
+    if options.since is not None:
+        flags.append(f"--since={options.since}")
+    return flags
+
+
+def _run(pytest: list[str], advice: str = "", *, whole: bool = False, with_checks: bool = False) -> int:
+    """Run pytest, and the checks if asked. Print a verdict and return the exit code.
+
+    ``advice`` says which programs are missing, and is printed before and after. ``whole`` means a whole tier.
+    """
     if advice:
         print(advice, flush=True)
+    processes = _Processes()
     with processes.receiving_signals(), ThreadPoolExecutor() as pool:
         failed = [name for name, command in CHECKS if with_checks and not _passes(processes, name, command)]
         began = time.monotonic()
-        beside = pool.submit(_passes, processes, *BESIDE_THE_TESTS, "\n") if with_checks else None
-        arguments = rest if options.guest else [*tiers, *modes, *rest]
-        code = _run_tests(processes, _pytest(options.no_skips, arguments, options.guest), whole)
+        type_check = pool.submit(_passes, processes, *BESIDE_THE_TESTS, "\n") if with_checks else None
+        code = _run_tests(processes, pytest, whole)
     if processes.stopped_by:
         print(f"\nstopped by {signal.Signals(processes.stopped_by).name}")
         return 128 + processes.stopped_by
-    if beside and not beside.result():
+
+    if type_check and not type_check.result():
         failed.append(BESIDE_THE_TESTS[0])
     if code:
         failed.append("tests")
     if advice:
         print(f"\n{advice}")
-    print(f"\n{'failed: ' + ', '.join(failed) if failed else 'all passed'} (tests: {time.monotonic() - began:.0f} s)")
+    verdict = f"failed: {', '.join(failed)}" if failed else "all passed"
+    print(f"\n{verdict} (tests: {time.monotonic() - began:.0f} s)")
     return 1 if failed else 0
 
 

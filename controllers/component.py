@@ -32,7 +32,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     enter(world)
     entries = registry.selected(options.controllers.split(","))
     config = Config.load(options.kubeconfig or None)
-    health = HealthServer.of(options)
+    health = HealthServer.from_options(options)
     await health.start()
     async with Client(config, user_agent=_USER_AGENT) as client:
         accounts = ControllerClientBuilder(client, _USER_AGENT) if options.use_service_account_credentials else None

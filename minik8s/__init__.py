@@ -1,7 +1,7 @@
 """The one name that minik8s adds to an environment: ``import minik8s.kubeclient``, ``python -m minik8s.apiserver``.
 
-In a wheel every package is below this directory. In a checkout the components and the command line are beside it, at the
-top of the repository, and are imported under the same names.
+In a wheel every package is below this directory. In a checkout the components and the command line are beside it, at
+the top of the repository, and are imported under the same names.
 """
 
 import os

@@ -1,7 +1,7 @@
-"""Makes a checkout look like the wheel to tools that read imports without running them: editors, mypy, import-linter, protoc.
+"""Makes a checkout look like the wheel to tools that read imports without running them, such as editors and mypy.
 
-``python -m minik8s.checkout``, which ``./mk8s`` runs when it installs, puts a ``minik8s`` directory of symbolic links into
-the environment and onto its path.
+``./mk8s`` runs ``python -m minik8s.checkout`` when it installs. That puts a ``minik8s`` directory of symbolic links
+into the environment and onto its path.
 """
 
 import contextlib

@@ -175,7 +175,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
     """
     enter(world)
     client = Client(Config.load(options.kubeconfig or None), user_agent="kube-scheduler")
-    health = HealthServer.of(options)
+    health = HealthServer.from_options(options)
     deduplicate = Deduplicator()
     # Extenders, which only a configuration file can add, are sent whole pods.
     factory = InformerFactory(

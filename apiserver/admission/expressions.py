@@ -60,13 +60,13 @@ class Scope:
     def __init__(self, variables: Sequence[str] = (), *, params: bool = False, schema: Object | None = None) -> None:
         """Declare the variables. Pass the objects' ``schema`` to type-check expressions against it."""
         types = Types()
-        kind = types.of(schema) if schema else "dyn"
-        self._declarations = {"object": kind, "oldObject": kind, "request": types.of(_REQUEST)}
-        self._declarations["namespaceObject"] = types.of(_NAMESPACE)
+        kind = types.register(schema) if schema else "dyn"
+        self._declarations = {"object": kind, "oldObject": kind, "request": types.register(_REQUEST)}
+        self._declarations["namespaceObject"] = types.register(_NAMESPACE)
         if params:
             self._declarations["params"] = "dyn"
         # A variable can refer to the variables declared before it.
-        visible = [types.of(_object(**dict.fromkeys(variables[:end], _ANY))) for end in range(len(variables) + 1)]
+        visible = [types.register(_object(**dict.fromkeys(variables[:end], _ANY))) for end in range(len(variables) + 1)]
         self._variables = visible if variables else [""]
         self._types = types
 

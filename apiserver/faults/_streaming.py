@@ -18,7 +18,7 @@ _SEARCHED_CHANGES = 100
 
 def begins_with_list(request: Request) -> bool:
     """Return whether a watch begins with an ADDED event for each existing object."""
-    options = WatchOptions.of(request)
+    options = WatchOptions.from_request(request)
     if options.send_initial_events is not None:
         return options.send_initial_events
     return not parse_resource_version(options.resource_version)
@@ -30,7 +30,7 @@ def stale_revision(request: Request, endpoint: Endpoint) -> int | None:
     A list without a resourceVersion is consistent. With one, it may come from any cache that has reached that version.
     """
     check_list_options(request.query, watch=True)
-    oldest = parse_resource_version(WatchOptions.of(request).resource_version)
+    oldest = parse_resource_version(WatchOptions.from_request(request).resource_version)
     if oldest is None or not begins_with_list(request):
         return None
     scope = select(request, endpoint.strategy).scope
@@ -51,12 +51,12 @@ def list_at(request: Request, endpoint: Endpoint, revision: int) -> bytes:
         elif _in_scope(change.key, selection.scope):
             entries[change.key] = change.previous
     accepted = negotiate(request.header(b"accept"), collection=False, stream=True)
-    form = endpoint.form(accepted, TableOptions.of(request).include_object if accepted.as_kind else "")
+    form = endpoint.form(accepted, TableOptions.from_request(request).include_object if accepted.as_kind else "")
     events = []
     for key in sorted(entries):
         if selection.matches is None or selection.matches(cache.attributes(entries[key])):
             events.append(form.event("ADDED", entries[key].body))
-    options = WatchOptions.of(request)
+    options = WatchOptions.from_request(request)
     if options.send_initial_events and options.allow_watch_bookmarks:
         events.append(form.bookmark(revision, True))
     return b"".join(events)

@@ -121,7 +121,7 @@ class FaultFilter:
         if missed.previous is None:
             raise endpoint.not_found(request.info.name)
         form = negotiate(request.header(b"accept"), collection=False, resource=endpoint.resource)
-        body = endpoint.form(form, GetOptions.of(request).include_object).object(missed.previous.body)
+        body = endpoint.form(form, GetOptions.from_request(request).include_object).object(missed.previous.body)
         await write_response(request, body_response(request, body), self._context.metrics)
 
 

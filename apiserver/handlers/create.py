@@ -153,7 +153,7 @@ def object_response(request: Request, endpoint: Endpoint, obj: Object, status: i
         if endpoint.codec.has_raw_fields:
             response.body = escape_like_go(whole(response.body))
         return response
-    representation = endpoint.form(form, TableOptions.of(request).include_object)
+    representation = endpoint.form(form, TableOptions.from_request(request).include_object)
     revision = int(obj["metadata"].get("resourceVersion") or 0)
     body = endpoint.codec.body(endpoint.encode(obj), revision)
     if not revision:  # the dry run of a create; a body's metadata begins with this field

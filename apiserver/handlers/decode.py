@@ -74,7 +74,7 @@ def options(request: Request, *, applying: bool = False) -> Options:
     agent = request.header(b"user-agent")
     if not request.scope["query_string"] and not applying:
         return Options(manager=manager_from_agent(agent))
-    query = WriteOptions.of(request)
+    query = WriteOptions.from_request(request)
     field_errors = []
     if not applying and request.method == "PATCH" and query.force is not None:
         field_errors.append(errors.forbidden_field("force", "may not be specified for non-apply patch"))
@@ -125,7 +125,7 @@ def dry_run(request: Request, options: Object | None = None) -> bool:
     """Return whether the query or ``options`` have ``dryRun=All``. Raises 422 for any other value."""
     if options is None and "dryRun" not in request.query:
         return False
-    values = [*WriteOptions.of(request).dry_run, *((options or {}).get("dryRun") or ())]
+    values = [*WriteOptions.from_request(request).dry_run, *((options or {}).get("dryRun") or ())]
     for value in values:
         if value != "All":
             raise options_invalid(_options_kind(request), [errors.not_supported("dryRun", values, ["All"])])

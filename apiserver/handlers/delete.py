@@ -120,7 +120,7 @@ async def read_options(request: Request) -> Object:
             raise errors.unsupported_media_type(decode.WRITABLE)
         options = _parse_options(raw, media)
     else:
-        options = DeleteOptions.of(request).model_dump(by_alias=True, exclude_defaults=True)
+        options = DeleteOptions.from_request(request).model_dump(by_alias=True, exclude_defaults=True)
     check_options(options)
     return options
 

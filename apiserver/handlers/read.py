@@ -40,7 +40,7 @@ _INCONSISTENT_CONTINUE = (
 async def get(request: Request, endpoint: Endpoint) -> Response:
     """Serve one object from the watch cache."""
     info = request.info
-    options = GetOptions.of(request)
+    options = GetOptions.from_request(request)
     form = negotiate(request.header(b"accept"), collection=False, resource=endpoint.resource)
     version = parse_resource_version(options.resource_version)
     if version is None:
@@ -82,7 +82,7 @@ async def list_(request: Request, endpoint: Endpoint) -> Response:
     form = negotiate(request.header(b"accept"), collection=True, resource=endpoint.resource)
     selection = select(request, endpoint.strategy)
     bodies, metadata = await listing(request, endpoint, selection)
-    json_form = endpoint.form(form, TableOptions.of(request).include_object if form.as_kind else "")
+    json_form = endpoint.form(form, TableOptions.from_request(request).include_object if form.as_kind else "")
     if not form.protobuf:
         return Response(await encode_list(json_form, bodies, metadata, pretty=wants_pretty(request)))
     if request.audit is not None:
@@ -93,7 +93,7 @@ async def list_(request: Request, endpoint: Endpoint) -> Response:
 async def listing(request: Request, endpoint: Endpoint, selection: Selection) -> Listing:
     """Return the selected objects at the revision, and from the page, that the request's options ask for."""
     check_list_options(request.query, watch=False)
-    options = ListOptions.of(request)
+    options = ListOptions.from_request(request)
     cacher = endpoint.cacher
     limit = max(options.limit or 0, 0)
     match = options.resource_version_match

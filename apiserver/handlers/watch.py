@@ -34,7 +34,7 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
     representation = _representation(request, endpoint, form)
     check_list_options(request.query, watch=request.flag("watch"))  # upstream checks /watch/ paths as lists
     selection = select(request, endpoint.strategy)
-    options = WatchOptions.of(request)
+    options = WatchOptions.from_request(request)
     version = parse_resource_version(options.resource_version)
 
     # From here on, errors are sent as ERROR events in the stream, as upstream does.
@@ -64,7 +64,7 @@ def _negotiate(request: Request, endpoint: Endpoint) -> Form:
 def _representation(request: Request, endpoint: Endpoint, form: Form) -> Representation:
     if form.protobuf:
         return protobuf_form(endpoint, form)
-    return endpoint.form(form, TableOptions.of(request).include_object if form.as_kind else "")
+    return endpoint.form(form, TableOptions.from_request(request).include_object if form.as_kind else "")
 
 
 async def _start_revision(endpoint: Endpoint, version: int | None, send_initial_events: bool | None) -> int | None:

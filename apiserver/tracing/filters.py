@@ -117,7 +117,7 @@ class TracingFilter:
             self._recorder, f"{request.method} {_route(request)}", "", _handler(request),
             trace_id=trace_id, parent_id=parent_id, state=_with_deadline(state), kind="server",
         )  # fmt: skip
-        span._confidential = request.info.plural in _redaction.CONFIDENTIAL
+        span.confidential = request.info.plural in _redaction.CONFIDENTIAL
         span.start -= int((time.perf_counter() - request.start_time) * 1e6)
         request.scope[_SPAN] = span
         status = 0
@@ -127,7 +127,7 @@ class TracingFilter:
             status = request.status
         except Exception as error:
             status = error.code if isinstance(error, StatusError) else 500
-            span.attributes["message"] = _message(error, confidential=span._confidential)
+            span.attributes["message"] = _message(error, confidential=span.confidential)
             if status >= 500:  # by OpenTelemetry's conventions, a 4xx is not the server's error
                 span.error = str(error) or type(error).__name__
             raise

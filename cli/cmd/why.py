@@ -92,7 +92,7 @@ async def _survey(session: Session, namespace: str, stopped: dict[str, str]) -> 
         if error.code != 403:
             raise
     result = await survey(session.client, namespace, stopped=stopped)
-    if result.healthy and result.unread and result.checked[0].startswith("0 objects"):
+    if result.healthy and result.unread and not result.object_count:
         raise CliError(f"nothing was checked: could not read {result.unread[0]}")
     return result
 
@@ -169,10 +169,12 @@ async def _source_pod(session: Session, text: str) -> Object:
         return obj
     selector = (obj.get("spec") or {}).get("selector") or {}
     if not (selector.get("matchLabels") or selector.get("matchExpressions")):
-        raise UsageError(f"--from takes a pod or a workload, not {Ref.of(obj)}")
+        raise UsageError(f"--from takes a pod or a workload, not {Ref.from_object(obj)}")
     labels = str(selectors.from_label_selector(selector))
     listed = (await session.client.resource("v1", "pods").list(namespace, label_selector=labels))["items"]
     if not listed:
-        raise CliError(f"{Ref.of(obj)} has no pod to start from; ask: mk8s why {Ref.of(obj).arguments}")
+        raise CliError(
+            f"{Ref.from_object(obj)} has no pod to start from; ask: mk8s why {Ref.from_object(obj).arguments}"
+        )
     best = min(listed, key=lambda pod: (meta.is_deleting(pod), not pod["status"].get("podIP")))
     return {**best, "apiVersion": "v1", "kind": "Pod"}

@@ -33,7 +33,7 @@ async def roll_back(session: Session, path: str, revision: int) -> None:
     """Give the workload at ``path`` the pod template of one of its revisions."""
     workload = await session.client.json("GET", path)
     if workload["spec"].get("paused"):
-        raise CliError(f"It is paused. Resume it first: mk8s rollout resume {Ref.of(workload).arguments}")
+        raise CliError(f"It is paused. Resume it first: mk8s rollout resume {Ref.from_object(workload).arguments}")
     snapshot = (await revisions(session, workload)).get(revision)
     if snapshot is None:
         raise CliError(f"revision {revision} is no longer in the history")

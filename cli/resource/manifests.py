@@ -86,7 +86,8 @@ def parse(text: bytes, source: str) -> Iterator[Object]:
     try:
         documents = reader.manifest_stream(text, source, warn=lambda warning: print_error(f"Warning: {warning}"))
     except reader.ReadError as error:
-        stage = "" if "JSON:" in error.cause or not error.line else "error converting YAML to JSON: yaml: "
+        is_yaml_error = error.line and not isinstance(error, reader.InvalidJSON)
+        stage = "error converting YAML to JSON: yaml: " if is_yaml_error else ""
         raise CliError(f"error parsing {source}: {stage}{error.detail}") from None
     for document in documents:
         value = document.value

@@ -22,7 +22,7 @@ class Usage(NamedTuple):
     amount: float
     relative: bool = False
 
-    def of(self, request: str) -> float:
+    def for_request(self, request: str) -> float:
         """Return the usage, in cores or bytes, of a container with this request."""
         return self.amount * quantity.milli(request) / 1000 if self.relative else self.amount
 

@@ -132,7 +132,7 @@ class Spec:
 
     @classmethod
     def load(cls, home: Home) -> "Spec":
-        spec = statefile.load(home.spec_file, lambda data: cls.of(orjson.loads(data)))
+        spec = statefile.load(home.spec_file, lambda data: cls.from_dict(orjson.loads(data)))
         if spec is None:
             raise ClusterError(
                 f"{home.spec_file} is damaged, and has no usable backup. Restore the cluster from one, or run "
@@ -142,7 +142,7 @@ class Spec:
         return spec
 
     @classmethod
-    def of(cls, values: dict[str, Any]) -> "Spec":
+    def from_dict(cls, values: dict[str, Any]) -> "Spec":
         """Build a Spec from the content of ``cluster.json``, preserving unknown fields."""
         known = {spec_field.name for spec_field in fields(cls)} - {"unknown"}
         unknown = {name: value for name, value in values.items() if name not in known}

@@ -1,7 +1,7 @@
 """Keeps the names of earlier releases working after a rename, so that the renamed code need not mention them.
 
-The tables in ``renames/`` have one row for each old name. A table is read when a module of the package that its file name
-starts with is first imported. Module names omit ``minik8s.``; only the last part of the left side is old::
+The tables in ``renames/`` have one row for each old name. A table is read when a module of the package that its file
+name starts with is first imported. Module names omit ``minik8s.``; only the last part of the left side is old::
 
     module    controllers.claims                  controllers.controller_ref
     name      apiserver.audit.event:Story         apiserver.audit.event:AuditContext

@@ -44,7 +44,7 @@ class HealthServer:
         self._task: asyncio.Task[None] | None = None
 
     @classmethod
-    def of(cls, options: Serving) -> "HealthServer":
+    def from_options(cls, options: Serving) -> "HealthServer":
         return cls(
             options.bind_address,
             options.secure_port,

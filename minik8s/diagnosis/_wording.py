@@ -46,7 +46,7 @@ def closest(name: str, names: Iterable[str]) -> str:
 def ref_of(value: Any) -> Ref | None:
     """Return the reference to a value, if it is an object or a reference."""
     if isinstance(value, dict) and "kind" in value:
-        return Ref.of(value)
+        return Ref.from_object(value)
     return value if isinstance(value, Ref) else None
 
 

@@ -33,7 +33,7 @@ class Ref:
     api_version: str = "v1"
 
     @classmethod
-    def of(cls, obj: Object) -> "Ref":
+    def from_object(cls, obj: Object) -> "Ref":
         """Return the reference to an object, which must have a kind."""
         meta = obj["metadata"]
         return cls(obj["kind"], meta["name"], meta.get("namespace") or "", obj.get("apiVersion", "v1"))
@@ -149,13 +149,15 @@ class Finding:
     @classmethod
     def about(cls, obj: Object, reason: str, message: str, advice: str = "", *details: str) -> "Finding":
         """Return a finding about ``obj`` itself, with the message on one line and without empty details."""
-        return cls((Ref.of(obj),), reason, " ".join(str(message).split()), advice, tuple(filter(None, details)))
+        return cls(
+            (Ref.from_object(obj),), reason, " ".join(str(message).split()), advice, tuple(filter(None, details))
+        )
 
     def below(self, obj: Object) -> "Finding":
         """Return a copy of this finding with ``obj``, which owns, selects or refers to its first object, at the start
         of its path.
         """
-        return replace(self, path=(Ref.of(obj), *self.path))
+        return replace(self, path=(Ref.from_object(obj), *self.path))
 
     def at(self, field: str) -> "Finding":
         """Return a copy of this finding that names the field to change."""
@@ -256,6 +258,8 @@ class Survey:
     unread: tuple[str, ...] = ()
     checked: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
+    #: How many objects were read.
+    object_count: int = 0
 
     @property
     def healthy(self) -> bool:

@@ -128,7 +128,7 @@ class Reader:
 
     async def events(self, obj: Object) -> list[Object]:
         """Return the events about an object, oldest first."""
-        ref = Ref.of(obj)
+        ref = Ref.from_object(obj)
         if self.scope is not None:
             return await self._indexed_events(obj, "")
         name = ref.name.replace("\\", "\\\\").replace(",", "\\,").replace("=", "\\=")
@@ -147,7 +147,7 @@ class Reader:
         self, pod: Object, container: str, count: int, *, previous: bool = False, seconds: int = 0
     ) -> tuple[str, ...]:
         """Return up to ``count`` lines from the end of a container's log; with ``seconds``, none that is older."""
-        what = f"the log of {Ref.of(pod)}"
+        what = f"the log of {Ref.from_object(pod)}"
         if why := self._silent.get(pod["spec"].get("nodeName", "")):
             self.record_failure(what, why)
             return ()
@@ -164,7 +164,7 @@ class Reader:
 
     async def sockets(self, pod: Object) -> Sockets | str:
         """Return a pod's sockets as its kubelet reports them, or else the reason why they are unknown."""
-        return await self.once(("sockets", Ref.of(pod)), lambda: self._sockets(pod))
+        return await self.once(("sockets", Ref.from_object(pod)), lambda: self._sockets(pod))
 
     async def counters(self, node: str) -> dict[tuple[str, ...], dict[str, float]] | None:
         """Return a kubelet's counters of CPU throttling and memory kills by namespace, pod and container, or None."""

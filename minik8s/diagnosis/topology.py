@@ -57,7 +57,7 @@ async def read_topology(client: Client, namespace: str = "") -> Topology:
         arrows = list(_ownership(objects))
         for obj in objects:
             arrows += await settled(_traffic, facts, obj)
-    return Topology([Ref.of(obj) for obj in objects], list(dict.fromkeys(arrows)))
+    return Topology([Ref.from_object(obj) for obj in objects], list(dict.fromkeys(arrows)))
 
 
 def _key(ref: Ref) -> str:
@@ -66,19 +66,19 @@ def _key(ref: Ref) -> str:
 
 def _ownership(objects: list[Object]) -> Iterator[Arrow]:
     """Yield an edge from each workload to each object that it controls."""
-    workloads = {meta.uid(obj): Ref.of(obj) for obj in objects if obj["kind"] in _WORKLOADS}
+    workloads = {meta.uid(obj): Ref.from_object(obj) for obj in objects if obj["kind"] in _WORKLOADS}
     for obj in objects:
         controller = meta.controller_of(obj)
         if controller and controller["uid"] in workloads:
-            yield Arrow(workloads[controller["uid"]], Ref.of(obj), "owns")
+            yield Arrow(workloads[controller["uid"]], Ref.from_object(obj), "owns")
 
 
 def _traffic(facts: Facts, obj: Object) -> list[Arrow]:
     """Return the edges along which requests reach or leave a Service or a route."""
     if obj["kind"] == "Service":
         backends = Backends.at(facts, obj)
-        selected = [Arrow(backends.ref, Ref.of(pod), "selects") for pod in backends.pods or backends.ended]
-        return selected + [Arrow(backends.ref, Ref.of(workload), "intends") for workload in backends.intended]
+        selected = [Arrow(backends.ref, Ref.from_object(pod), "selects") for pod in backends.pods or backends.ended]
+        return selected + [Arrow(backends.ref, Ref.from_object(workload), "intends") for workload in backends.intended]
     if obj["kind"] == "Ingress":
         return _to_services(Ingress.at(facts, obj))
     if obj["kind"] == "HTTPRoute":

@@ -39,13 +39,19 @@ async def diagnose(client: Client, obj: Object, *, stopped: Mapping[str, str] | 
         content = await survey(client, meta.name(obj), stopped=stopped)
         findings = tuple(finding.below(obj) for finding in content.findings)
         return Diagnosis(
-            Ref.of(obj), "is Active", findings, content.notes, content.unread, content.checked, content.unchecked
+            Ref.from_object(obj),
+            "is Active",
+            findings,
+            content.notes,
+            content.unread,
+            content.checked,
+            content.unchecked,
         )
     async with gathering(client, stopped) as facts:
         if obj["kind"] == "HorizontalPodAutoscaler":  # version 1 has neither metrics nor conditions
-            whole = await settled(facts.get, replace(Ref.of(obj), api_version="autoscaling/v2"))
+            whole = await settled(facts.get, replace(Ref.from_object(obj), api_version="autoscaling/v2"))
             obj = whole or obj
-        facts.subject = Ref.of(obj)
+        facts.subject = Ref.from_object(obj)
         root = await settled(vertex_of, facts, obj)
         result = Diagnosis(root.ref, await settled(root.summary), **await _answer(facts, Graph([root])))
         if not result.healthy and (owners := await settled(_owners, facts, obj)):
@@ -69,7 +75,7 @@ async def survey(client: Client, namespace: str = "", *, stopped: Mapping[str, s
     notes = list(answer["notes"])
     if left := len(notes[_SHOWN:]):
         notes[_SHOWN:] = [f"and {left} more notes; ask about an object to see its own"]
-    return Survey(namespace, answer["findings"], tuple(notes), answer["unread"], checked, unchecked)
+    return Survey(namespace, answer["findings"], tuple(notes), answer["unread"], checked, unchecked, len(objects))
 
 
 async def trace_request(
@@ -86,12 +92,12 @@ async def trace_request(
     Without a source, a Service's name is looked up in ``namespace``. Nothing is sent to the application, unless
     ``send`` asks for one GET. The rest is as for ``diagnose``.
     """
-    subject = Ref("URL", str(target), api_version="") if isinstance(target, Url) else Ref.of(target)
+    subject = Ref("URL", str(target), api_version="") if isinstance(target, Url) else Ref.from_object(target)
     stand_in = {"apiVersion": "", "kind": "URL", "metadata": {"name": str(subject), "uid": ""}}
     peer = Peer.for_pod(source) if source else ANYBODY
     url = target if isinstance(target, Url) else Url("", f"{subject.name}.{subject.namespace}.svc", 0)
     async with gathering(client, stopped) as facts:
-        facts.subject = Ref.of(stand_in)
+        facts.subject = Ref.from_object(stand_in)
         root: Vertex = Request.at(facts, stand_in, url, meta.namespace(source) if source else namespace, peer)
         if not isinstance(target, Url) and subject.kind == "Pod":
             root = PodRequest.at(facts, target, peer)
@@ -109,7 +115,7 @@ async def trace_request(
             answer["unchecked"] += (f"the application's answer: {why}",)
     has_failed = any(hop.state == "failed" for hop in answer["hops"])
     state = "does not work" if has_failed else "passes every hop that was checked"
-    return Diagnosis(subject, state + (f" from {Ref.of(source)}" if source else ""), **answer)
+    return Diagnosis(subject, state + (f" from {Ref.from_object(source)}" if source else ""), **answer)
 
 
 def diagnose_components(states: Mapping[str, str], *names: str) -> Diagnosis:
@@ -128,7 +134,7 @@ def _get(graph: Graph, stand_in: Object, url: Url) -> Answer | None:
         return Answer.at(root.facts, stand_in, url, root.addresses[0], root.route)
     flows = [each for each in graph.on_path(root, set()) if isinstance(each, Flow)]
     for listener in (listener for flow in flows for listener in flow.listeners):
-        return Answer.at(root.facts, stand_in, url._replace(port=listener.port), Ref.of(listener.pod), None)
+        return Answer.at(root.facts, stand_in, url._replace(port=listener.port), Ref.from_object(listener.pod), None)
     return None
 
 

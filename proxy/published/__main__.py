@@ -81,7 +81,7 @@ async def run(options: Options) -> None:
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))  # a range of ports takes a socket for each
     relays = []
-    server = HealthServer.of(options)
+    server = HealthServer.from_options(options)
     listener = None
     if options.network:
         from minik8s.proxy.published import egress

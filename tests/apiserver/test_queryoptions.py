@@ -18,18 +18,18 @@ def request(query):
     [("", None), ("sendInitialEvents", True), ("sendInitialEvents=no", True), ("sendInitialEvents=False", False)],
 )
 def test_a_boolean_is_true_unless_it_is_0_or_false(query, value):
-    assert WatchOptions.of(request(query)).send_initial_events is value
+    assert WatchOptions.from_request(request(query)).send_initial_events is value
 
 
 @pytest.mark.parametrize("value", ["x", "1.5", str(1 << 63)])
 def test_an_invalid_integer_raises_upstreams_400(value):
     with pytest.raises(StatusError, match=f'strconv.ParseInt: parsing "{value}"') as raised:
-        ListOptions.of(request(f"limit={value}"))
+        ListOptions.from_request(request(f"limit={value}"))
     assert raised.value.code == 400
 
 
 def test_a_repeated_parameter_keeps_its_first_value_unless_it_is_a_list():
-    options = PodStreamOptions.of(request("container=a&container=b&command=ls&command=-l&ports=1,2&ports=3"))
+    options = PodStreamOptions.from_request(request("container=a&container=b&command=ls&command=-l&ports=1,2&ports=3"))
     assert (options.container, options.command, options.each_port) == ("a", ("ls", "-l"), ["1", "2", "3"])
 
 

@@ -47,7 +47,7 @@ class Memory(Reader):
         return [each for each in chosen if selectors.parse_labels(labels).matches(meta.labels(each))]
 
     async def _get(self, ref):
-        obj = next((each for each in self.client if Ref.of(each) == ref), None)
+        obj = next((each for each in self.client if Ref.from_object(each) == ref), None)
         self._missing |= set() if obj else {ref}
         return obj
 

@@ -225,7 +225,7 @@ def test_a_request_takes_the_most_exact_route(host, path, name):
     known.append(ingress("exact", "a.test", "/api/exact", "Exact"))
     known.append(ingress("pattern", "a.test", "/v[0-9]", "ImplementationSpecific", **{"use-regex": "true"}))
     found = routing.match([route for each in known for route in routing.routes_of(each)], host, path)
-    assert (found and Ref.of(found.owner).name) == name
+    assert (found and Ref.from_object(found.owner).name) == name
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ class RuleNode:
         self.kind: str = schema.get("type") or ""
         self.schema = as_resource(schema) if resource else schema
         self.ruled: list[Object] = ruled.get(RULES) or []
-        self.type = (types.of(self.schema) or "dyn") if self.ruled else ""
+        self.type = (types.register(self.schema) or "dyn") if self.ruled else ""
         self._types = types
         self._compiled: list[Rule] | None = None
         self._view = view(self.schema) if self.ruled else None

@@ -18,7 +18,7 @@ _OPTIONS = Resource("", "v1", "PodLogOptions", "", "", namespaced=True)
 
 
 async def get(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream:
-    query = PodLogOptions.of(request)
+    query = PodLogOptions.from_request(request)
     options = _kubelet_query(request, query)
     as_socket = sockets.is_websocket(request)
     pod = await find_pod(request, endpoint)

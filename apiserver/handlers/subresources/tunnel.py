@@ -29,7 +29,7 @@ _PROTOCOL = b"sec-websocket-protocol"
 
 
 async def execute(request: Request, endpoint: Endpoint, context: Context) -> None:
-    commands = [("command", c) for c in PodStreamOptions.of(request).command]
+    commands = [("command", c) for c in PodStreamOptions.from_request(request).command]
     await _container_stream(request, endpoint, context, "exec", commands)
 
 
@@ -38,7 +38,7 @@ async def attach(request: Request, endpoint: Endpoint, context: Context) -> None
 
 
 async def port_forward(request: Request, endpoint: Endpoint, context: Context) -> None:
-    ports = [("port", str(port)) for port in _ports(PodStreamOptions.of(request))]
+    ports = [("port", str(port)) for port in _ports(PodStreamOptions.from_request(request))]
     pod = await find_pod(request, endpoint)
     node = node_of(pod, context)
     target = f"/portForward/{quote(request.info.namespace)}/{quote(request.info.name)}"
@@ -49,7 +49,7 @@ async def _container_stream(
     request: Request, endpoint: Endpoint, context: Context, action: str, parameters: list[tuple[str, str]]
 ) -> None:
     pod = await find_pod(request, endpoint)
-    options = PodStreamOptions.of(request)
+    options = PodStreamOptions.from_request(request)
     container = choose_container(pod, options.container or "")
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
         phase = pod["status"]["phase"]
@@ -78,7 +78,7 @@ def _ports(options: PodStreamOptions) -> list[int]:
 
 
 def _options(request: Request) -> Object:
-    options = PodStreamOptions.of(request)
+    options = PodStreamOptions.from_request(request)
     ports = _ports(options) if request.info.subresource == "portforward" else []
     streams = options.model_dump(include={"stdin", "stdout", "stderr", "tty"})
     return {**streams, "ports": ports, "container": options.container, "command": list(options.command)}

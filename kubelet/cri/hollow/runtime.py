@@ -299,10 +299,10 @@ class HollowRuntime:
         named = (c for c in (*spec.get("containers", ()), *spec.get("initContainers", ())) if c["name"] == name)
         requests = next((c.get("resources", {}).get("requests") or {} for c in named), {})
         since, spent = self._cpu.get(container.id, (container.started_at, 0))
-        increment = int(max(0, now - since) * behavior.cpu_usage.of(requests.get("cpu", "0")))
+        increment = int(max(0, now - since) * behavior.cpu_usage.for_request(requests.get("cpu", "0")))
         self._cpu[container.id] = now, spent + increment
         self.cpu_time += increment
-        memory = int(behavior.memory_usage.of(requests.get("memory", "0")))
+        memory = int(behavior.memory_usage.for_request(requests.get("memory", "0")))
         return ContainerStats(container.id, name, now, spent + increment, memory, memory, memory)
 
 

@@ -23,7 +23,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     """
     enter(world)
     config = Config.load(options.kubeconfig or None, options.context or None)
-    health = HealthServer.of(options)
+    health = HealthServer.from_options(options)
     await health.start()
     try:
         async with Client(config, user_agent="federation") as client:

@@ -36,7 +36,7 @@ _HINT = (
 def _environment() -> tuple[str, Pool]:
     """Return the CEL type name of ``device``, and the pool that declares it."""
     types = Types()
-    return types.of(_DEVICE), Pool(types.descriptors(), bindings=True)
+    return types.register(_DEVICE), Pool(types.descriptors(), bindings=True)
 
 
 class Selector:

@@ -77,7 +77,7 @@ class Types:
         pool.AddSerializedFile(self._file.SerializeToString())
         return pool
 
-    def of(self, schema: Object) -> str:
+    def register(self, schema: Object) -> str:
         """Register a schema and return its CEL type name, or "" if rules cannot access it."""
         type_name = self._declare(schema)
         if type_name:

@@ -136,4 +136,4 @@ def _grown_spec(options: UpOptions, stored: Spec) -> Spec:
     if apiservers > 0:  # up only adds; Spec refuses what is out of range
         apiservers = max(apiservers, stored.apiservers)
     settings = stored.settings | membership_settings | options.settings
-    return Spec.of({**stored.as_dict(), "nodes": nodes, "apiservers": apiservers, "settings": settings})
+    return Spec.from_dict({**stored.as_dict(), "nodes": nodes, "apiservers": apiservers, "settings": settings})

@@ -230,7 +230,7 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
         if not (staged.path / name).is_file():
             raise _archive.InvalidArchive(f"{name} is missing")
     try:
-        spec = Spec.of(orjson.loads(staged.spec_file.read_bytes()))
+        spec = Spec.from_dict(orjson.loads(staged.spec_file.read_bytes()))
         is_valid = _datadirs.peer_urls(spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
     except (ClusterError, ValueError, TypeError, KeyError, AttributeError):
         is_valid = False

@@ -53,7 +53,7 @@ class Options(Serving, Logging):
 async def run(options: Options) -> int:
     home = Home.at(options.home)
     joined_settings = Spec.load(home).settings.get("joined")
-    health = HealthServer.of(options)
+    health = HealthServer.from_options(options)
     await health.start()
     try:
         kubeconfig = home.own_kubeconfig if joined_settings else home.kubeconfigs / "machines"

@@ -84,9 +84,9 @@ def backends(ingress: Object) -> dict[tuple[str, int | str], str]:
 def unknown_backend_port(ingress: Object, route: str, service: Object, port: int | str) -> Finding | None:
     """Return a finding if the Service lacks the port to which the Ingress sends ``route``."""
     facts = Facts.given()
-    facts.assume_object(Ref.of(service), service)
+    facts.assume_object(Ref.from_object(service), service)
     rule = routing.Route(ingress, route, "", "Prefix", (), "")
-    forward = Forward(facts, ingress, rule, routing.Backend(Ref.of(service), port), ANYBODY, "")
+    forward = Forward(facts, ingress, rule, routing.Backend(Ref.from_object(service), port), ANYBODY, "")
     return next(iter(judge(forward, "backend_port")), None)
 
 

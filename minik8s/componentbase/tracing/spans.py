@@ -93,7 +93,7 @@ class Span:
         self._links: list[dict[str, str]] = []
         self._end: int | None = None
         self._expires = time.monotonic() + TRACE_SECONDS
-        self._confidential = False  # the work handles credentials, which its errors and its children's may quote
+        self.confidential = False  # the work handles credentials, which its errors and its children's may quote
         self._outer: Any = None
         self._on_error: Callable[[], None] | None = None
 
@@ -121,7 +121,7 @@ class Span:
             trace_id=self.trace_id, parent_id=self.span_id, state=self._state, kind=kind,
         )  # fmt: skip
         child._expires = self._expires
-        child._confidential = self._confidential
+        child.confidential = self.confidential
         return child
 
     def consumer(
@@ -195,7 +195,7 @@ class Span:
             "source": source_path(self._source),
             "attributes": {key: _limited(value) for key, value in list(self.attributes.items())[:MAX_ITEMS]},
             "links": self._links,
-            "error": _WITHHELD if self.error and self._confidential else _limited(self.error),
+            "error": _WITHHELD if self.error and self.confidential else _limited(self.error),
         }
 
 

@@ -26,7 +26,7 @@ def _dependents(vertex: Vertex) -> list[Object]:
 def _to_whole(vertex: Vertex, objects: list[Object]) -> list[Edge]:
     """Return edges to objects of which only the metadata has been read. Owners come before pods."""
     chosen = sorted(objects, key=lambda each: (each["kind"] in ("Secret", "ConfigMap"), each["kind"] == "Pod"))
-    whole = [each if each["kind"] == "Secret" else vertex.facts.get(Ref.of(each)) for each in chosen[:FAN_OUT]]
+    whole = [each if each["kind"] == "Secret" else vertex.facts.get(Ref.from_object(each)) for each in chosen[:FAN_OUT]]
     return vertex.to([*whole, *chosen[FAN_OUT:]])
 
 

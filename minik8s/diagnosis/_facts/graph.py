@@ -72,7 +72,7 @@ class Vertex:
     def __init__(self, facts: Facts, obj: Object) -> None:
         self.facts = facts
         self.obj = obj
-        self.ref = Ref.of(obj)
+        self.ref = Ref.from_object(obj)
         self.name = self.ref.name
         self.namespace = self.ref.namespace
         self.spec: Object = status.mapping(obj.get("spec"))
@@ -81,7 +81,7 @@ class Vertex:
     @classmethod
     def at(cls, facts: Facts, obj: Object, *arguments: Any) -> Self:
         """Return the one vertex of this class for an object and the arguments that name a part of it."""
-        key = (cls, Ref.of(obj), arguments)
+        key = (cls, Ref.from_object(obj), arguments)
         if key not in facts.vertices:
             facts.vertices[key] = cls(facts, obj, *arguments)
         return facts.vertices[key]

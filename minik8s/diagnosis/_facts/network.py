@@ -219,7 +219,11 @@ class Flow(Vertex):
         if other == ANYBODY:
             return self._verdict_for_anybody(applying, connection, namespaces)
         if policy := policies.allowing(applying, direction, connection, namespaces or {}):
-            return Verdict("ok", f"{Ref.of(policy)} allows {other.name} on port {connection.port}", Ref.of(policy))
+            return Verdict(
+                "ok",
+                f"{Ref.from_object(policy)} allows {other.name} on port {connection.port}",
+                Ref.from_object(policy),
+            )
         if namespaces is None and policies.needs_namespaces(applying, direction):
             return Verdict("unchecked", f"the {direction} rules of {own.name}: namespaces are unreadable", own.ref)
         if not other.ip and policies.has_blocks(applying, direction, connection):
@@ -236,7 +240,7 @@ class Flow(Vertex):
         clients = [*(pods or ()), *map(podspec.from_template, self.facts.all("CronJob", scope))]
         if policies.admits_somebody(applying, connection, clients, namespaces or {}):
             allowed = (policies.describe_rule(policy, index, INGRESS) for policy, index, _ in fitting[:3])
-            return Verdict("ok", "; ".join(allowed), Ref.of(fitting[0][0]))
+            return Verdict("ok", "; ".join(allowed), Ref.from_object(fitting[0][0]))
         if fitting and (pods is None or namespaces is None):
             return Verdict("unchecked", f"whom the policies of {connection.target.name} admit: clients are unreadable")
         return Verdict("failed", denial=policies.denial(applying, INGRESS, connection, namespaces or {}))
@@ -262,14 +266,14 @@ class Flow(Vertex):
         accepting = [listener for listener in self.listeners if listener.accepts]
         if refusing := self.refusing:
             wanted = f"{refusing.ip}:{refusing.port}/{self.port.protocol}"
-            message = f"{Ref.of(refusing.pod)} listens on {refusing.sockets.describe()}, not on {wanted}"
-            yield Hop("socket", Ref.of(refusing.pod), "failed", message)
+            message = f"{Ref.from_object(refusing.pod)} listens on {refusing.sockets.describe()}, not on {wanted}"
+            yield Hop("socket", Ref.from_object(refusing.pod), "failed", message)
         elif accepting:
-            pod = Ref.of(accepting[0].pod)
+            pod = Ref.from_object(accepting[0].pod)
             others = f", as do {len(accepting) - 1} more" if accepting[1:] else ""
             yield Hop("socket", pod, "ok", f"{pod} listens on {accepting[0].accepts}{others}")
         for each in [listener for listener in self.listeners if listener.why_unknown][:1]:
-            yield Hop("socket", Ref.of(each.pod), "unchecked", f"what pods listen on: {each.why_unknown}")
+            yield Hop("socket", Ref.from_object(each.pod), "unchecked", f"what pods listen on: {each.why_unknown}")
 
 
 class Listener:

@@ -36,12 +36,12 @@ class Peer(NamedTuple):
     @classmethod
     def for_pod(cls, pod: Object) -> "Peer":
         """Return the end that is a pod."""
-        return cls(str(Ref.of(pod)), (pod.get("status") or {}).get("podIP", ""), pod)
+        return cls(str(Ref.from_object(pod)), (pod.get("status") or {}).get("podIP", ""), pod)
 
     @property
     def ref(self) -> Ref | None:
         """The pod's reference, if this is a pod."""
-        return Ref.of(self.pod) if self.pod else None
+        return Ref.from_object(self.pod) if self.pod else None
 
 
 class Connection(NamedTuple):
@@ -173,7 +173,7 @@ def describe_rule(policy: Object, index: int, direction: str) -> str:
     entries = [_describe_entry(entry, meta.namespace(policy)) for entry in rule.get(_PEERS[direction]) or ()]
     ports = [f"{p.get('port', 'any port')}/{p.get('protocol', 'TCP')}" for p in rule.get("ports") or ()]
     peers = f"{_PEERS[direction]} {' or '.join(entries) or 'anywhere'}"
-    return f"{Ref.of(policy)} {direction}[{index}] allows {', '.join(ports) or 'all ports'} {peers}"
+    return f"{Ref.from_object(policy)} {direction}[{index}] allows {', '.join(ports) or 'all ports'} {peers}"
 
 
 def admits_somebody(

@@ -159,7 +159,11 @@ class Request(Vertex):
     def route(self) -> Route | None:
         """The route that it takes. Another Ingress's catch-all is hardly what was meant."""
         route = routing.match(self.offered, self.host, self.path)
-        return route if route and Ref.of(route.owner) in [Ref.of(route.owner) for route in self.for_host] else None
+        return (
+            route
+            if route and Ref.from_object(route.owner) in [Ref.from_object(route.owner) for route in self.for_host]
+            else None
+        )
 
     @property
     def addresses(self) -> list[str]:

@@ -117,8 +117,10 @@ class Facts:
             facts._known["items", kind, "", ""] = objects
             facts._known["items", kind, meta.namespace(obj) if obj else "", ""] = objects
         if obj:
-            facts._known["events", Ref.of(obj)] = list(events)
-            facts._known["warnings", Ref.of(obj)] = [event for event in events if event.get("type") == "Warning"]
+            facts._known["events", Ref.from_object(obj)] = list(events)
+            facts._known["warnings", Ref.from_object(obj)] = [
+                event for event in events if event.get("type") == "Warning"
+            ]
         return facts
 
     def assume_object(self, ref: Ref, obj: Object | None) -> None:
@@ -176,15 +178,15 @@ class Facts:
 
     def events(self, obj: Object) -> list[Object]:
         """Return the events about an object, oldest first."""
-        return self.read(("events", Ref.of(obj)), lambda reader: reader.events(obj), [])
+        return self.read(("events", Ref.from_object(obj)), lambda reader: reader.events(obj), [])
 
     def warnings(self, obj: Object) -> list[Object]:
         """Return the Warning events about an object, oldest first."""
-        return self.read(("warnings", Ref.of(obj)), lambda reader: reader.warnings(obj), [])
+        return self.read(("warnings", Ref.from_object(obj)), lambda reader: reader.warnings(obj), [])
 
     def sockets(self, pod: Object) -> Sockets | str:
         """Return a pod's sockets, or why they are unknown."""
-        return self.read(("sockets", Ref.of(pod)), lambda reader: reader.sockets(pod), "it was not asked")
+        return self.read(("sockets", Ref.from_object(pod)), lambda reader: reader.sockets(pod), "it was not asked")
 
     def counters(self, pod: Object, container: str) -> Mapping[str, float]:
         """Return the kubelet's resource counters of a container, by their names in cAdvisor; empty if unknown."""
@@ -198,7 +200,7 @@ class Facts:
 
     def log(self, pod: Object, name: str, count: int, *, previous: bool = False, seconds: int = 0) -> tuple[str, ...]:
         """Return the end of a container's log; nothing once a survey has read as many logs as it may."""
-        ref = Ref.of(pod)
+        ref = Ref.from_object(pod)
         if self._is_hollow(pod):
             return ()
         is_ready = meta.condition_is_true(pod, "Ready")
@@ -220,7 +222,7 @@ class Facts:
         """Return what a missing object may have been meant to be: the ``closest`` name, the ``homes`` of its
         namesakes, or the few ``others`` of its kind.
         """
-        others = [meta.name(each) for each in self.names(ref, ref.namespace) if Ref.of(each) != referrer]
+        others = [meta.name(each) for each in self.names(ref, ref.namespace) if Ref.from_object(each) != referrer]
         if alike := _wording.closest(ref.name, others):
             return {"closest": f"{ref.kind.lower()}/{alike}"}
         anywhere = self.names(ref, "") if ref.namespace else []

@@ -115,7 +115,9 @@ def host_port_holders(pod: Object, others: list[Object]) -> list[str]:
     placed = [other for other in others if other["spec"].get("nodeName")]
     lines = []
     for port in sorted(_host_ports(pod)):
-        holders = [f"{Ref.of(each)} on {each['spec']['nodeName']}" for each in placed if port in _host_ports(each)]
+        holders = [
+            f"{Ref.from_object(each)} on {each['spec']['nodeName']}" for each in placed if port in _host_ports(each)
+        ]
         lines.append(f"hostPort {port} is taken" + (f" by {_wording.some(holders)}" if holders else ""))
     return lines
 
@@ -129,4 +131,4 @@ def volume_location(claim: Object, volume: Object, nodes: list[Object]) -> str:
     wanted = ", ".join(map(_describe, terms))
     where = f"on {_wording.some(names)}" if names else f"only on a node with {wanted}"
     modes = "+".join(claim["spec"].get("accessModes") or ())
-    return f"{Ref.of(claim)} ({modes}) is bound to {Ref.of(volume)}, which is {where}"
+    return f"{Ref.from_object(claim)} ({modes}) is bound to {Ref.from_object(volume)}, which is {where}"

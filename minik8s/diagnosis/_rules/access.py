@@ -62,7 +62,9 @@ def forbidden(it: Refusal) -> Seen:
 def _describe_grant(binding: Object, rules: list[Object], request: Object) -> str:
     """Return what a binding allows, by the first few ``rules`` of its role."""
     allows = "; ".join(_describe_rule(rule, request["resource"], request["group"]) for rule in rules[:4])
-    return f"{Ref.of(binding)} gives it {allows or 'nothing'}, in {meta.namespace(binding) or 'all namespaces'}"
+    return (
+        f"{Ref.from_object(binding)} gives it {allows or 'nothing'}, in {meta.namespace(binding) or 'all namespaces'}"
+    )
 
 
 def _scope_values(request: Object, resource: str) -> dict[str, Any]:

@@ -150,7 +150,7 @@ def mixed_pods(it: Backends) -> Seen:
         for key in _IDENTITY:
             values = {meta.labels(pod).get(key, "(none)"): pod for pod in kinds}
             if len({value.partition("-")[0] for value in values}) > 1:  # web and web-canary are one application
-                chosen = [f"{Ref.of(pod)} ({key}={value})" for value, pod in values.items()]
+                chosen = [f"{Ref.from_object(pod)} ({key}={value})" for value, pod in values.items()]
                 yield seen(field="spec.selector", hop="endpoints", key=key, chosen=chosen)
                 return
 
@@ -218,7 +218,7 @@ def _port_weight(it: Flow) -> Weight:
 
 
 def _refused(it: Flow, listener: Listener, about: Ref | None = None, field: str = "", **values: Any) -> Evidence:
-    pod = Ref.of(listener.pod)
+    pod = Ref.from_object(listener.pod)
     values |= {"pod": pod, "listener": listener, "listening": listener.sockets.describe(), "client": it.client.ref}
     return seen(about, _port_weight(it), field=field, hop="socket", edge=(it.ref, pod), **values)
 
@@ -248,7 +248,7 @@ def listens_on_loopback(it: Flow) -> Seen:
         reason = "ListensOnLoopback" if is_loopback else "ListensOnOtherAddress"
         where = "the loopback address" if is_loopback else "another address"
         wildcard = "[::]" if ":" in listener.ip else "0.0.0.0"
-        yield _refused(it, listener, Ref.of(listener.pod), reason=reason, where=where, wildcard=wildcard)
+        yield _refused(it, listener, Ref.from_object(listener.pod), reason=reason, where=where, wildcard=wildcard)
 
 
 @cause("{reason}")
@@ -292,7 +292,7 @@ def not_listening(it: Connection | Direct) -> Seen:
     """A pod does not listen on the port, and the Service is not at fault."""
     if (listener := _misdirected(it)) and not (isinstance(it, Connection) and any(wrong_target.function(it))):
         is_spare = len(it.spec.get("ports") or ()) > 1 and listener.sockets.listening and not it.is_felt
-        evidence = _refused(it, listener, Ref.of(listener.pod))
+        evidence = _refused(it, listener, Ref.from_object(listener.pod))
         yield evidence._replace(weight=SUSPECT) if is_spare else evidence
 
 

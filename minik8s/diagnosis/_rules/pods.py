@@ -103,7 +103,9 @@ def _holders(it: Pod) -> list[str]:
         users = [
             pod for pod in filter(podspec.is_active, Claim.at(it.facts, claim).users) if pod["spec"].get("nodeName")
         ]
-        lines += [f"{Ref.of(pod)} on {pod['spec']['nodeName']} uses {Ref.of(claim)}" for pod in users[:3]]
+        lines += [
+            f"{Ref.from_object(pod)} on {pod['spec']['nodeName']} uses {Ref.from_object(claim)}" for pod in users[:3]
+        ]
     return list(filter(None, lines))
 
 

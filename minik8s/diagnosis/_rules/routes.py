@@ -293,7 +293,7 @@ def not_published(it: Request) -> Seen:
         services = sorted(it.facts.widest("Service", it.home), key=lambda each: meta.namespace(each) != it.home)
         near = []
         for service in services if is_own else ():
-            name = f"{Ref.of(service)} in namespace {meta.namespace(service)}"
+            name = f"{Ref.from_object(service)} in namespace {meta.namespace(service)}"
             ports = [port for port in network.ports_of(service) if it.url.port in (port.number, port.target)]
             near += [f"{name} has that port, and the nodePort {port.node_port or '(none)'}" for port in ports]
         reason = "PortNotPublished" if is_own else "UnknownAddress"

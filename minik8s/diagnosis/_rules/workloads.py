@@ -373,7 +373,9 @@ def no_eviction(it: Budget) -> Seen:
     """A budget allows no eviction. Unless a drain waits for it, that is only suspect."""
     if it.is_exhausted:
         cordoned = {meta.name(node) for node in it.facts.all("Node") if node["spec"].get("unschedulable")}
-        waiting = [f"{Ref.of(p)} on {p['spec']['nodeName']}" for p in it.pods if p["spec"].get("nodeName") in cordoned]
+        waiting = [
+            f"{Ref.from_object(p)} on {p['spec']['nodeName']}" for p in it.pods if p["spec"].get("nodeName") in cordoned
+        ]
         name = "minAvailable" if "minAvailable" in it.spec else "maxUnavailable"
         needed = it.status.get("desiredHealthy", 0)
         counts: dict[str, Any] = {

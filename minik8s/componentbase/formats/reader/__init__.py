@@ -13,7 +13,7 @@ PyYAML is imported only when the input is not JSON. docs/reference/files.md has 
 
 from minik8s.componentbase.formats.reader.envfile import env_file
 from minik8s.componentbase.formats.reader.scalars import KUBECTL, VERBATIM, YAML_1_2, Dialect
-from minik8s.componentbase.formats.reader.source import Limits, ReadError, decode, read_bytes, read_stream
+from minik8s.componentbase.formats.reader.source import InvalidJSON, Limits, ReadError, decode, read_bytes, read_stream
 from minik8s.componentbase.formats.reader.streams import Document, document, documents, load, load_file, manifest_stream
 
 __all__ = [
@@ -22,6 +22,7 @@ __all__ = [
     "YAML_1_2",
     "Dialect",
     "Document",
+    "InvalidJSON",
     "Limits",
     "ReadError",
     "decode",

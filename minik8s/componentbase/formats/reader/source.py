@@ -49,6 +49,10 @@ class ReadError(ValueError):
         return f"{self.source}: {self.detail}" if self.source else self.detail
 
 
+class InvalidJSON(ReadError):
+    """Raised for input that was evidently meant to be JSON, and is neither JSON nor YAML."""
+
+
 def read_bytes(path: str | os.PathLike[str]) -> bytes:
     """Read a file of at most MAX_BYTES. Raises ReadError, whose ``__cause__`` is the OSError if there was one."""
     try:

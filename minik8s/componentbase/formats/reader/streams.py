@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from minik8s.componentbase.formats.reader.jsonvalues import value_at
 from minik8s.componentbase.formats.reader.scalars import KUBECTL, Dialect
 from minik8s.componentbase.formats.reader.source import (
+    InvalidJSON,
     Limits,
     ReadError,
     Warn,
@@ -103,7 +104,7 @@ def manifest_stream(
                 line = first_line + text.count("\n", start, end)
             return [item for item in parsed if item.value is not None]
         except JSONDecodeError as error:
-            json_error = ReadError(source, error.lineno, f"invalid JSON: {error.msg.removesuffix(' at').lower()}")
+            json_error = InvalidJSON(source, error.lineno, f"invalid JSON: {error.msg.removesuffix(' at').lower()}")
             if len(parsed) > 1:  # only a stream's first two documents may turn out to be YAML
                 raise json_error from None
     try:

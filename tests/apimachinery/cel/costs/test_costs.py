@@ -11,7 +11,7 @@ from minik8s.apimachinery.meta import Object
 
 def cost(schema: Object, rule: str) -> int:
     types, size = Types(), shape(schema)
-    kind = types.of(schema)
+    kind = types.register(schema)
     assert size is not None
     return estimate_cost(rule, {"self": kind, "oldSelf": kind}, types.pool, size)
 
