@@ -33,6 +33,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     entries = registry.selected(options.controllers.split(","))
     config = Config.load(options.kubeconfig or None)
     health = HealthServer.from_options(options)
+    health.expect_check("informer-sync")
     await health.start()
     async with Client(config, user_agent=_USER_AGENT) as client:
         accounts = ControllerClientBuilder(client, _USER_AGENT) if options.use_service_account_credentials else None

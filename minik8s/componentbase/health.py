@@ -38,6 +38,7 @@ class HealthServer:
         self._tls = (cert_file, key_file)
         #: Each check's name, its function, and whether only ``/readyz`` runs it.
         self._checks: list[tuple[str, Check, bool]] = [("ping", lambda: None, False)]
+        self._awaited: set[str] = set()
         self._slis = HealthMetrics()
         self._texts: dict[str, str] = {}
         self._server: object | None = None
@@ -54,6 +55,11 @@ class HealthServer:
 
     def add_check(self, name: str, check: Check, *, ready_only: bool = False) -> None:
         self._checks.append((name, check, ready_only))
+        self._awaited.discard(name)
+
+    def expect_check(self, name: str) -> None:
+        """Fail ``/readyz`` until a check of this name is added, for a check that cannot be built before the start."""
+        self._awaited.add(name)
 
     def add_text(self, path: str, text: str) -> None:
         """Serve a fixed text at ``path``. Call before :meth:`start`."""
@@ -65,6 +71,8 @@ class HealthServer:
         failures = [
             (name, check()) for name, check, ready_only in self._checks if endpoint == "readyz" or not ready_only
         ]
+        if endpoint == "readyz":
+            failures += [(name, "not started") for name in sorted(self._awaited)]
         report = ""
         for name, failure in failures:
             self._slis.observe(name, endpoint, healthy=failure is None)

@@ -27,6 +27,15 @@ async def test_failing_readiness_check_does_not_fail_liveness() -> None:
         await server.stop()
 
 
+async def test_a_process_is_not_ready_before_an_expected_check_exists() -> None:
+    server = HealthServer("127.0.0.1", 0)
+    server.expect_check("informer-sync")
+    assert server._run_checks("/healthz", verbose=False) == (200, "ok")
+    assert "[-]informer-sync failed: not started" in server._run_checks("/readyz", verbose=False)[1]
+    server.add_check("informer-sync", lambda: None, ready_only=True)
+    assert server._run_checks("/readyz", verbose=False) == (200, "ok")
+
+
 async def test_metrics_endpoint_can_be_disabled() -> None:
     server = HealthServer("127.0.0.1", 0, metrics=False)
     await server.start()

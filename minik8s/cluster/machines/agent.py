@@ -54,6 +54,7 @@ async def run(options: Options) -> int:
     home = Home.at(options.home)
     joined_settings = Spec.load(home).settings.get("joined")
     health = HealthServer.from_options(options)
+    health.expect_check("informer-sync")
     await health.start()
     try:
         kubeconfig = home.own_kubeconfig if joined_settings else home.kubeconfigs / "machines"
