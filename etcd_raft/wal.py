@@ -134,7 +134,7 @@ class WAL:
         wal._hard_state = HardState(recovered.hard_state.term, recovered.hard_state.vote, recovered.hard_state.commit)
         wal._snapshot = recovered.snapshot
         wal._last_index = recovered.entries[-1].index if recovered.entries else recovered.snapshot.index
-        wal._resume(paths[-1], last_frame, end)
+        wal._resume(paths[-1], last_frame, end, is_torn=bool(recovered.repaired))
         return wal, recovered
 
     def _read_segment(
@@ -167,7 +167,7 @@ class WAL:
         recovered.repaired = f"{path}: wiped a torn write at offset {offset}, it was never acknowledged"
         return frame_start, offset
 
-    def _resume(self, path: Path, last_frame: int, end: int) -> None:
+    def _resume(self, path: Path, last_frame: int, end: int, *, is_torn: bool) -> None:
         """Reopen a segment for appending at ``end``, rewriting its last frame.
 
         That frame's sync may have failed, leaving it only in the page cache, marked clean: fsync reports an error
@@ -178,7 +178,10 @@ class WAL:
         try:
             self._fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
             os.pwrite(self._fd, os.pread(self._fd, end - last_frame, last_frame), last_frame)
-            os.ftruncate(self._fd, end)  # a torn frame must not reappear after new frames
+            # A torn frame must not reappear after new frames. An intact log keeps its reserved space, which a full
+            # disk might not give back.
+            if is_torn:
+                os.ftruncate(self._fd, end)
             self._preallocate()
             system.sync(self._fd)
         except OSError as error:

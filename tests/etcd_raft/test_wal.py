@@ -195,6 +195,14 @@ def test_open_rewrites_and_syncs_the_last_frame(tmp_path: Path, monkeypatch: pyt
     wal.close()
 
 
+def test_reopening_an_intact_log_keeps_its_reserved_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    _filled(tmp_path / "wal", 3).close()
+    sizes = []
+    monkeypatch.setattr(WAL, "_preallocate", lambda wal: sizes.append(os.fstat(wal._fd).st_size))
+    WAL.open(tmp_path / "wal", SEGMENT)[0].close()
+    assert sizes == [SEGMENT]
+
+
 def test_full_disk_error_says_that_the_disk_is_full(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wal = _filled(tmp_path / "wal", 3)
 
