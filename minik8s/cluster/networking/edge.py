@@ -13,6 +13,8 @@ from minik8s.componentbase.net import resolvconf
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 #: WireGuard, the host agent and the kubelet have 96 to 98, and each deletes routes of its own that it does not want.
 PROTOCOL = 95
+#: The number on the routes of a cluster that an earlier version started.
+_EARLIER_PROTOCOL = 96
 
 
 def reject_unassigned(netlink: Rtnetlink, cidr: str) -> None:
@@ -24,7 +26,8 @@ def reject_unassigned(netlink: Rtnetlink, cidr: str) -> None:
 
 def release(netlink: Rtnetlink, cidr: str) -> None:
     """Delete the route of :func:`reject_unassigned`, if there is one."""
-    netlink.delete_route(Route(ip_network(cidr), None, 0, PROTOCOL, UNREACHABLE))
+    for protocol in (PROTOCOL, _EARLIER_PROTOCOL):
+        netlink.delete_route(Route(ip_network(cidr), None, 0, protocol, UNREACHABLE))
 
 
 def uplinks(netlink: Rtnetlink, service_cidr: str) -> list[str]:
