@@ -20,8 +20,7 @@ def test_process_stops_after_enough_checks_in_a_row_without_an_object(cluster, n
     path = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses?watch=true"
     monkeypatch.setattr(ondemand.gateway, "TRIGGERS", {path: "ingress"})
     monkeypatch.setattr(ondemand.gateway, "ensure", lambda spec: None)
-    pid_files = SimpleNamespace(load=lambda path: SimpleNamespace(alive=path.stem in running))
-    monkeypatch.setattr(ondemand, "pidfile", pid_files)
+    monkeypatch.setattr(ondemand, "pidfile", SimpleNamespace(running=lambda home, name: name in running))
     running, starter = set(), ondemand.OnDemandStarter(cluster.home, print)
 
     def reload():
