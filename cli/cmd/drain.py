@@ -70,17 +70,12 @@ async def drain(session: Session, options: DrainOptions) -> int:
         name = node["metadata"]["name"]
         await _cordon(session, options, node, True)
         pods = await _pods_to_evict(session, options, name)
-        if options.dry_run != "none":
-            suffix = writer.SUFFIXES[options.dry_run]
-            for pod in pods:
-                print(f"evicting pod {pod['metadata']['namespace']}/{pod['metadata']['name']}{suffix}")
-            print(f"node/{name} drained{suffix}")
-            continue
+        suffix = writer.SUFFIXES[writer.dry_run(options)]
         try:
             await with_timeout(session, options.timeout, _evict_all, options, pods)
         except TimeoutError:
             raise CliError(f"drain of node {name!r} did not complete within {options.timeout:g}s") from None
-        print(f"node/{name} drained")
+        print(f"node/{name} drained{suffix}")
     return 0
 
 
@@ -172,8 +167,14 @@ async def _evict(session: Session, options: DrainOptions, pod: Object) -> None:
     meta = pod["metadata"]
     client = session.client.resource("v1", "pods")
     grace = options.grace_period if options.grace_period >= 0 else None
-    print(f"evicting pod {meta['namespace']}/{meta['name']}")
+    print(f"evicting pod {meta['namespace']}/{meta['name']}{writer.SUFFIXES[options.dry_run]}")
+    if options.dry_run == "client":
+        return
+
+    is_dry_run = options.dry_run == "server"
     delete_options: Object = {} if grace is None else {"gracePeriodSeconds": grace}
+    if is_dry_run:
+        delete_options["dryRun"] = ["All"]
     eviction = {
         "apiVersion": "policy/v1",
         "kind": "Eviction",
@@ -183,7 +184,10 @@ async def _evict(session: Session, options: DrainOptions, pod: Object) -> None:
 
     while True:
         try:
-            if options.disable_eviction:
+            if options.disable_eviction and is_dry_run:
+                path = f"/api/v1/namespaces/{meta['namespace']}/pods/{meta['name']}"
+                await session.client.request("DELETE", path, params={"dryRun": "All"})
+            elif options.disable_eviction:
                 await client.delete(meta["name"], meta["namespace"], grace_period_seconds=grace)
             else:
                 await client.create(eviction, meta["namespace"], name=meta["name"], subresource="eviction")
@@ -196,6 +200,8 @@ async def _evict(session: Session, options: DrainOptions, pod: Object) -> None:
             # A disruption budget blocks the eviction. kubectl retries after the same delay.
             print(f"error when evicting pods/{meta['name']!r} (will retry after 5s): {error.message}", file=sys.stderr)
             await session.client.sleep(5)
+    if is_dry_run:
+        return
 
     resource = await session.mapper.resolve("pods")
     await wait_for_deletion(session, builder.Info(resource, meta["name"], meta["namespace"]), meta["uid"])
