@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
-from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount, _plain
+from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount, _normalize
 
 log = logging.getLogger(__name__)
 
@@ -40,7 +40,7 @@ class NodeFiles(HostPaths):
         super().__init__([*mounts, *node, self._logs])
 
     def find(self, name: str) -> Path:
-        path = _plain(name)
+        path = _normalize(name)
         mount = self._mount(path)
         if mount is self._logs and path != PUBLIC_LOGS and os.path.lexists(path):
             return Path(path)
@@ -50,7 +50,7 @@ class NodeFiles(HostPaths):
 
     def place(self, name: str, kind: str) -> Path:
         machine_path = self.find(name)
-        if kind not in _CREATING_TYPES or self._mount(_plain(name)) is not None:
+        if kind not in _CREATING_TYPES or self._mount(_normalize(name)) is not None:
             return machine_path
         if os.path.lexists(machine_path) or os.access(existing_parent(machine_path), os.W_OK | os.X_OK):
             return machine_path
@@ -62,7 +62,7 @@ class NodeFiles(HostPaths):
     def below(self, name: str) -> list[NodeMount]:
         if not self._sees_machine:
             return []
-        prefix = _plain(name).rstrip("/") + "/"
+        prefix = _normalize(name).rstrip("/") + "/"
         mounts = []
         for path in (PUBLIC_ROOT, PUBLIC_LOGS, _POD_LOGS, _LOG_LINKS):
             parent, last = posixpath.split(path)

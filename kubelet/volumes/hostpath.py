@@ -22,38 +22,58 @@ class NodeMount(NamedTuple):
 class HostPaths:
     """Translates the paths that pods name in hostPath volumes to real paths on the machine.
 
-    A path is unchanged unless it lies under the ``inside`` path of one of ``mounts``, which redirect it.
+    A path is unchanged unless it lies under the ``inside`` path of one of ``mounts``, which redirect it: with
+    ``NodeMount("/data", "/home/me/data")``, the node's ``/data/db`` is the machine's ``/home/me/data/db``.
+
+    :meth:`place` and :meth:`below` are hooks for the subclass ``NodeFiles`` (in :mod:`._nodefiles`), which gives each
+    of the nodes that share a machine its own ``/var/lib/kubelet`` and ``/var/log``.
     """
 
     def __init__(self, mounts: Sequence[NodeMount] = ()) -> None:
         self._mounts = sorted(mounts, key=lambda mount: -len(mount.inside))
 
     def _mount(self, path: str) -> NodeMount | None:
-        return next((m for m in self._mounts if f"{path}/".startswith(m.inside.rstrip("/") + "/")), None)
+        """Return the most specific mount that contains the normalized ``path``, or None."""
+        for mount in self._mounts:  # longest first
+            # Compare with trailing slashes, so that /data contains /data and /data/db, but not /database.
+            directory = mount.inside.rstrip("/") + "/"
+            if f"{path}/".startswith(directory):
+                return mount
+        return None
 
     def find(self, name: str) -> Path:
         """Return the machine's path for the node's path ``name``."""
-        path = _plain(name)
+        path = _normalize(name)
         mount = self._mount(path)
-        return Path(mount.outside, path[len(mount.inside.rstrip("/")) :].lstrip("/")) if mount else Path(name)
+        if mount is None:
+            return Path(name)
+        mount_point = mount.inside.rstrip("/")
+        relative_path = path.removeprefix(mount_point).lstrip("/")
+        return Path(mount.outside, relative_path)
 
     def place(self, name: str, kind: str) -> Path:
-        """Return the path to :func:`prepare` for a volume of the hostPath type ``kind``.
+        """Choose the machine's path for a volume of the hostPath type ``kind``, which the caller will :func:`prepare`.
 
-        Afterwards :meth:`find` returns it too.
+        By default this is what :meth:`find` returns. A subclass may choose another location for a path that the kubelet
+        cannot create on the machine; once it is created there, its :meth:`find` must return that location too.
         """
         return self.find(name)
 
     def below(self, name: str) -> list[NodeMount]:
-        """Return the mounts that complete the directory ``name``, each with ``inside`` relative to it."""
+        """Return the extra mounts that a container needs when it mounts the node's directory ``name``; by default none.
+
+        A subclass returns the subdirectories that it stores elsewhere, each with ``inside`` relative to ``name``. For
+        example, a volume of ``/var`` needs a mount at ``log`` to show the node's logs instead of the machine's.
+        """
         return []
 
     def readonly(self, name: str) -> bool:
-        mount = self._mount(_plain(name))
+        """Return whether the node's path ``name`` lies in a read-only mount."""
+        mount = self._mount(_normalize(name))
         return mount is not None and mount.readonly
 
 
-def _plain(name: str) -> str:
+def _normalize(name: str) -> str:
     """Normalize a path, including a leading ``//``, which POSIX preserves but Linux treats as ``/``."""
     return "/" + posixpath.normpath(name).lstrip("/")
 
