@@ -1,17 +1,21 @@
 """WireGuard encryption between hosts, enabled by ``mk8s token create --wireguard``.
 
-    first host, UDP 8483 <────────────── second host, which may be behind NAT
+    hub, UDP 8483 <───────────────────── spoke, which may be behind NAT
     wg-mk8s0 10.64.0.1                   wg-mk8s0 10.64.130.1
     traffic for 10.64.130.0/24 ──>       <── traffic for 10.64.0.0/16
 
-The first host is the hub: joined hosts connect to it, and it replies to their source address. Hosts on the hub's
-link also peer with each other directly; other traffic between joined hosts passes through the hub.
+The *hub* is the host that created the cluster (``first`` in the settings), and the *spokes* are the hosts that joined.
+Spokes connect to the hub, and it replies to their source address. Spokes on the hub's local network also peer with
+each other directly; other traffic between spokes passes through the hub.
 
 An address behind NAT is useless to others, so a node's address is the first one of its pod CIDR. Each host generates
-its own key. A joined host publishes the public key in an annotation of its Node, which no other node may write. Its
+its own key. A spoke publishes the public key in an annotation of its Node, which no other node may write. Its
 allowed IPs are that Node's pod CIDR.
 
-Without kernel support, wireguard-go is used; it exits when its link is deleted.
+A spoke's ``spec.settings["joined"]`` is a :class:`JoinedSettings`. Its ``wireguard`` entry, a
+:class:`WireGuardSettings`, holds the hub's ``key`` and ``port``, and the spoke's own ``address`` in the tunnel.
+
+Without kernel support, wireguard-go is used; it exits when its device is deleted.
 """
 
 import os
@@ -32,7 +36,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.machines import _iproute
 from minik8s.cluster.networking import network
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.spec import JoinedSettings, Spec, WireGuardSettings
 from minik8s.componentbase.host import statefile
 
 #: Node annotations: the host's public key, and its address for direct peers.
@@ -46,7 +50,7 @@ _PROTOCOL = "96"
 _FALLBACK_METRIC = "9999"
 #: Seconds between the keepalives that hold NAT mappings open.
 _KEEPALIVE = 25
-#: Seconds to wait for the first host to accept a connection.
+#: Seconds to wait for the hub to accept a connection.
 _PROBE_TIMEOUT = 3.0
 _NO_CIDRS: Mapping[str, IPv4Network] = MappingProxyType({})
 
@@ -57,7 +61,8 @@ class WireGuardInterface:
 
     - ``address`` is the interface's IP address.
     - ``peers`` maps each peer's public key to its allowed IPs.
-    - ``dial`` maps the public key of each peer that this host connects to, to its ``host:port`` endpoint.
+    - ``dial`` maps the public key of each peer that this host connects to, to its ``host:port`` endpoint. It is empty
+      on the hub, which only answers.
     """
 
     address: str
@@ -73,6 +78,7 @@ def device(spec: Spec) -> str:
 
 
 def port(spec: Spec) -> int:
+    """Return the UDP port on which this host's WireGuard device listens."""
     return _PORT + spec.slot
 
 
@@ -102,9 +108,9 @@ def _private_key(home: Home) -> str:
 
 
 def node_annotations(home: Home, first: str) -> dict[str, str | None]:
-    """Return the annotations that publish a joined host's WireGuard public key and address on its Node.
+    """Return the annotations that publish a spoke's WireGuard public key and address on its Node.
 
-    The address is None if the route to ``first``, the host that created the cluster, goes through a gateway.
+    ``first`` is the hub's IP address. If the route to it goes through a gateway, the published address is None.
     """
     route = _iproute.route_to(first)
     return {KEY: public_key(home), ADDRESS: None if "gateway" in route else route["prefsrc"]}
@@ -136,13 +142,13 @@ def hub_interface(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Netwo
 def rules(spec: Spec, end: WireGuardInterface, plain: list[str]) -> list[str]:
     """Return the hub's iptables rules for forwarding to and from its WireGuard peers, without the leading ``-A CHAIN``.
 
-    ``plain`` lists the networks of hosts that do not use WireGuard. A peer's source address is trusted only inside
-    the tunnel.
+    ``end`` is the hub's end of the tunnels, from :func:`hub_interface`. ``plain`` lists the networks of hosts that do
+    not use WireGuard. A peer's source address is trusted only inside the tunnel.
     """
-    link = device(spec)
+    device_name = device(spec)
     refused = "REJECT --reject-with icmp-admin-prohibited"
-    sources = [f"-i {link}", f"-i {spec.bridge} -s {spec.subnet}", *(f"-s {source}" for source in plain)]
-    forward_rules = [f"-i {link} -o {spec.bridge} -j ACCEPT"]
+    sources = [f"-i {device_name}", f"-i {spec.bridge} -s {spec.subnet}", *(f"-s {source}" for source in plain)]
+    forward_rules = [f"-i {device_name} -o {spec.bridge} -j ACCEPT"]
     for cidr in sorted(_allowed_ips(end)):
         forward_rules += [f"{source} -d {cidr} -j ACCEPT" for source in sources]
         forward_rules.append(f"-d {cidr} -j {refused}")
@@ -156,29 +162,34 @@ def _allowed_ips(interface: WireGuardInterface) -> set[str]:
 def spoke_interface(
     spec: Spec, nodes: Collection[dict[str, Any]] = (), granted: Mapping[str, IPv4Network] = _NO_CIDRS
 ) -> WireGuardInterface:
-    """Compute a joined host's WireGuard configuration: the first host and any direct peers."""
-    [node] = spec.node_names
-    settings = spec.settings["joined"]
-    hub = settings["wireguard"]
-    peers = {hub["key"]: frozenset({spec.subnet})}
-    dial = {hub["key"]: f"{settings['first']}:{hub['port']}"}
-    neighbours = _neighbours(nodes, hub["key"])
-    if node in neighbours:
+    """Return a spoke's WireGuard configuration, whose peers are the hub and any spokes that it reaches directly.
+
+    ``granted`` maps node names to pod CIDRs.
+    """
+    [own_name] = spec.node_names
+    joined: JoinedSettings = spec.settings["joined"]
+    tunnel: WireGuardSettings = joined["wireguard"]
+    hub_key = tunnel["key"]
+    hub_host = joined["first"]
+    peers = {hub_key: frozenset({spec.subnet})}
+    dial = {hub_key: f"{hub_host}:{tunnel['port']}"}
+
+    neighbours = _neighbours(nodes, hub_key)
+    if own_name in neighbours:
         for name, (key, address) in neighbours.items():
-            if name != node and name in granted:
+            if name != own_name and name in granted:
                 peers[key] = frozenset({str(granted[name])})
                 dial[key] = f"{address}:{port(spec)}"
-    return WireGuardInterface(hub["address"], peers, dial)
+    return WireGuardInterface(tunnel["address"], peers, dial)
 
 
-def _neighbours(nodes: Collection[dict[str, Any]], first: str) -> dict[str, tuple[str, str]]:
-    """Return ``(public key, address)`` by node name for the joined hosts that peer directly instead of through the hub.
+def _neighbours(nodes: Collection[dict[str, Any]], hub_key: str) -> dict[str, tuple[str, str]]:
+    """Return ``(public key, address)`` by node name for the spokes that peer directly instead of through the hub.
 
-    These are the Nodes that publish an address and a key which no other Node has, nor the hub (``first`` is its
-    key). WireGuard ignores unknown peers, so both sides must agree: every host computes this from the same Nodes,
-    its own included.
+    These are the Nodes that publish an address and a key which no other Node has, nor the hub. WireGuard ignores
+    unknown peers, so both sides must agree: every host computes this from the same Nodes, its own included.
     """
-    claims = Counter([first, *(_annotation(node, KEY) for node in nodes)])
+    claims = Counter([hub_key, *(_annotation(node, KEY) for node in nodes)])
     neighbours = {}
     for node in nodes:
         key = _annotation(node, KEY)
@@ -199,30 +210,38 @@ def parse_hub(config: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def ensure(spec: Spec, home: Home, end: WireGuardInterface) -> None:
-    """Create and configure the WireGuard interface and its routes. Idempotent."""
-    name = device(spec)
-    is_new = name not in network.all_links()
+    """Create and configure the WireGuard device and its routes. Idempotent.
+
+    ``end`` is this host's end of the tunnels, from :func:`hub_interface` or :func:`spoke_interface`.
+    """
+    device_name = device(spec)
+    is_spoke = bool(end.dial)
+    is_new = device_name not in network.all_links()
     if is_new:
-        _create_device(name)
-    if end.dial and not is_new and not _hub_responds(spec):  # re-adding the peer forces a new handshake
-        network.run(["wg", "set", name, "peer", spec.settings["joined"]["wireguard"]["key"], "remove"])
-    if is_new or _configured_peers(name) != end.peers:
-        network.run(["wg", "syncconf", name, "/dev/stdin"], _configuration(spec, home, end))
-    network.run(["ip", "addr", "replace", f"{end.address}/32", "dev", name])
-    network.run(["ip", "link", "set", name, "up"])
+        _create_device(device_name)
+    elif is_spoke and not _hub_responds(spec):
+        # Remove the hub as a peer: adding it again below forces a new handshake.
+        hub_key = spec.settings["joined"]["wireguard"]["key"]
+        network.run(["wg", "set", device_name, "peer", hub_key, "remove"])
+
+    if is_new or _configured_peers(device_name) != end.peers:
+        network.run(["wg", "syncconf", device_name, "/dev/stdin"], _configuration(spec, home, end))
+    network.run(["ip", "addr", "replace", f"{end.address}/32", "dev", device_name])
+    network.run(["ip", "link", "set", device_name, "up"])
     _sync_routes(spec, _allowed_ips(end))
 
 
-def _create_device(name: str) -> None:
+def _create_device(device_name: str) -> None:
+    """Create a WireGuard device in the kernel, or else with wireguard-go."""
     try:
-        network.run(["ip", "link", "add", name, "type", "wireguard"])
+        network.run(["ip", "link", "add", device_name, "type", "wireguard"])
     except ClusterError:
         if shutil.which("wireguard-go") is None or not Path("/dev/net/tun").exists():
             raise ClusterError(
                 "this machine's kernel has no WireGuard, and there is no wireguard-go in its place "
                 "(Debian package wireguard-go)"
             ) from None
-        network.run(["wireguard-go", name])
+        network.run(["wireguard-go", device_name])
 
 
 def _hub_responds(spec: Spec) -> bool:
@@ -241,24 +260,26 @@ def _hub_responds(spec: Spec) -> bool:
     return True
 
 
-def _configured_peers(name: str) -> dict[str, frozenset[str]]:
-    lines = (line.split() for line in network.run(["wg", "show", name, "allowed-ips"]).splitlines())
+def _configured_peers(device_name: str) -> dict[str, frozenset[str]]:
+    """Return the allowed IPs that the device has now, by each peer's public key."""
+    lines = (line.split() for line in network.run(["wg", "show", device_name, "allowed-ips"]).splitlines())
     return {key: frozenset(networks) - {"(none)"} for key, *networks in lines}
 
 
-def _configuration(spec: Spec, home: Home, end: WireGuardInterface) -> str:
+def _configuration(spec: Spec, home: Home, interface: WireGuardInterface) -> str:
+    """Render the configuration file that ``wg syncconf`` reads."""
     lines = ["[Interface]", f"PrivateKey = {_private_key(home)}", f"ListenPort = {port(spec)}"]
-    for key, networks in end.peers.items():
+    for key, networks in interface.peers.items():
         lines += ["[Peer]", f"PublicKey = {key}", f"AllowedIPs = {', '.join(sorted(networks))}"]
-        if key in end.dial:
-            lines += [f"Endpoint = {end.dial[key]}", f"PersistentKeepalive = {_KEEPALIVE}"]
+        if key in interface.dial:
+            lines += [f"Endpoint = {interface.dial[key]}", f"PersistentKeepalive = {_KEEPALIVE}"]
     return "\n".join([*lines, ""])
 
 
 def _sync_routes(spec: Spec, cidrs: set[str]) -> None:
     """Route exactly ``cidrs`` through WireGuard.
 
-    Each also gets an unreachable fallback route, so that nothing is sent unencrypted if the link is gone.
+    Each also gets an unreachable fallback route, so that nothing is sent unencrypted if the device is gone.
     """
     routes = _iproute.routes_within(spec.subnet, _PROTOCOL)
     fallbacks = {route["dst"] for route in routes if route.get("type") == "unreachable"}
@@ -274,6 +295,7 @@ def _sync_routes(spec: Spec, cidrs: set[str]) -> None:
 
 
 def remove(spec: Spec) -> None:
+    """Delete the WireGuard routes and device, if they exist."""
     _sync_routes(spec, set())
     if device(spec) in network.all_links():
         network.run(["ip", "link", "del", device(spec)])
