@@ -7,7 +7,7 @@ nothing to do. Names are assigned one CRD at a time. Upstream: ``k8s.io/apiexten
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import StatusError
@@ -32,18 +32,37 @@ _FINALIZE_TIMEOUT = 60.0
 _WORKERS = 16
 
 
-class CRDController:
-    """Reconciles CRDs one at a time. ``kinds`` is the ``CustomKinds`` that serves them."""
+class _Kinds(Protocol):
+    """What the controller needs of ``CustomKinds``, which serves the custom resources and owns this controller."""
 
-    def __init__(self, context: Context, kinds: Any) -> None:
+    names: dict[str, Object]
+    """The accepted names of every CRD, by the CRD's name."""
+
+    def cache(self, name: str) -> ResourceCache | None:
+        """Return the watch cache of a CRD's custom resources, or None if the CRD is not served."""
+
+    async def settled(self, name: str) -> None:
+        """Wait until a CRD's stored custom resources are loaded into the cache."""
+
+    async def drained(self, name: str) -> None:
+        """Wait until the cache holds every object that this server accepted for a terminating CRD."""
+
+
+class CRDController:
+    """Reconciles CRDs one at a time."""
+
+    def __init__(self, context: Context, kinds: _Kinds) -> None:
         self._context = context
         self._kinds = kinds
         self._definitions: Endpoint = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions")
         self._queue: dict[str, None] = {}
+        """The names of the CRDs to reconcile, oldest first. The dict is an ordered set, so each is queued once."""
         self._reconciled: dict[str, int] = {}
         """For each CRD, the revision at which it was last fully reconciled."""
         self._worker: asyncio.Task[None] | None = None
+        """The task that drains the queue, or None while there is nothing to do."""
         self._finalizing: dict[str, asyncio.Task[None]] = {}
+        """For each terminating CRD, the task that deletes its custom resources."""
 
     def add(self, name: str) -> None:
         """Queue the named CRD for reconciliation."""
@@ -52,6 +71,7 @@ class CRDController:
             self._worker = asyncio.create_task(self._work(), name="definitions")
 
     async def _work(self) -> None:
+        """Reconcile the queued CRDs until none is left. One that fails is queued again after a delay."""
         try:
             while self._queue:
                 name = next(iter(self._queue))
@@ -80,7 +100,9 @@ class CRDController:
                 self._finalizing[name] = task
                 task.add_done_callback(lambda _: self._finalizing.pop(name, None))
             return
-        if status(crd, self._other_names(name), "") == crd.get("status"):
+        # The time does not matter here: it is only stamped on a condition that has changed, and so differs anyway.
+        desired_status = status(crd, self._other_names(name), now="")
+        if desired_status == crd.get("status"):
             self._reconciled[name] = entry.revision
             return
         # Established must mean that this server can serve the kind immediately.
@@ -136,6 +158,7 @@ class CRDController:
     # --- finalizing a CRD
 
     async def _finalize(self, name: str) -> None:
+        """Keep trying to finalize a terminating CRD until it or its cleanup finalizer is gone."""
         while (crd := self._read(name)) is not None and meta.has_finalizer(crd, CLEANUP_FINALIZER):
             try:
                 await self._finalize_once(name, crd)
@@ -186,25 +209,29 @@ class CRDController:
         Objects created meanwhile, through a server that has not yet seen the CRD's deletion, are deleted too.
         """
         changed = asyncio.Event()
-        keys = {entry.key for entry in cache.entries()}
+        # The objects to delete in the next round. The listener adds to this set, and each round empties it.
+        pending_keys = {entry.key for entry in cache.entries()}
 
-        def listen(change: Change | None) -> None:
-            keys.update([change.key] if change else (entry.key for entry in cache.entries()))
+        def on_change(change: Change | None) -> None:
+            if change is None:  # the cache was relisted, so any object may be new
+                pending_keys.update(entry.key for entry in cache.entries())
+            else:
+                pending_keys.add(change.key)
             changed.set()
 
-        cache.listeners.append(listen)
+        cache.listeners.append(on_change)
         try:
             while self._kinds.cache(name) is cache:
                 if not len(cache):
                     return True
-                remaining = [key for key in keys if cache.get(key)]
-                keys.clear()
+                remaining = [key for key in pending_keys if cache.get(key)]
+                pending_keys.clear()
                 changed.clear()
                 await self._delete_instances(cache, remaining)
                 async with asyncio.timeout(_FINALIZE_TIMEOUT):
                     await changed.wait()
         finally:
-            cache.listeners.remove(listen)
+            cache.listeners.remove(on_change)
         return False
 
     async def _delete_instances(self, cache: ResourceCache, keys: list[str]) -> None:
