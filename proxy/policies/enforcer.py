@@ -40,7 +40,13 @@ class Enforcer:
         self._pods: dict[str, Pod] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._triggered = asyncio.Event()
-        self._written: Chains | None = None  # None: the kernel's state is unknown
+        self._written: Chains | None = None
+        """The policy chains in the kernel, in one of three states:
+
+        - None: unknown, as at the start, after a failed sync or after a flush.
+        - Empty: there are none, because the last sync found no policy and removed them.
+        - Otherwise: the chains of the last write, so that the next one can send only the difference.
+        """
 
     # --- event handlers ---
 
@@ -92,7 +98,8 @@ class Enforcer:
         rules, as after a boot, rules are written at once and block pod traffic until the informers have synced.
         """
         async with asyncio.TaskGroup() as group:
-            if not closed or await self._tables.has("mangle", POLICIES_JUMP):
+            must_block_now = closed and not await self._tables.has("mangle", POLICIES_JUMP)
+            if not must_block_now:
                 await asyncio.gather(*(informer.wait_synced() for informer in followed))
             group.create_task(run_bounded_frequency(self._await_trigger, self.sync, self._forget), name="policies sync")
             group.create_task(self._detect_flush(), name="policies hook")
@@ -107,6 +114,7 @@ class Enforcer:
         self.trigger()
 
     async def _detect_flush(self) -> None:
+        """Check periodically that our rules are still in the kernel, and have them rewritten if not."""
         while True:
             await asyncio.sleep(_CHECK_PERIOD)
             if self._written and not await self._tables.has("mangle", POLICIES_JUMP):
@@ -118,7 +126,7 @@ class Enforcer:
         policies = self._policies.list()
         if policies:
             await self._write(verdicts(policies, self._pods.values(), self._namespaces, self._node, self._family))
-        elif self._written != {}:
+        elif self._written != {}:  # there are rules, or there may be
             await remove(self._tables)
             self._written = {}
 
@@ -132,16 +140,24 @@ class Enforcer:
         if wanted == self._written:
             return
         if self._written:
-            text = restore_input(wanted, self._written)
+            text = restore_input(wanted, present=self._written)
         else:
-            tables = await self._tables.save()
-            present = tables.chains.get("mangle", set())
-            rules = tables.rules.get("mangle", [])
-            dns_jump = self._dns is not None and not _has_jump(rules, "INPUT", DNS_POLICIES)
-            text = restore_input(wanted, present, whole=True, jump=not _has_jump(rules), dns_jump=dns_jump)
+            text = await self._full_restore_input(wanted)
         await self._tables.restore(text)
         self._written = wanted
         log.debug("policies: %d pods, %d lines in %.3f s", len(isolation), text.count("\n"), time.monotonic() - started)
+
+    async def _full_restore_input(self, wanted: Chains) -> str:
+        """Read the kernel's rules, and return the iptables-restore input that rewrites every chain in ``wanted``.
+
+        It also adds the jumps to our chains, but only those that are missing, since a second one would be a duplicate.
+        """
+        saved = await self._tables.save()
+        present = saved.chains.get("mangle", set())
+        rules = saved.rules.get("mangle", [])
+        needs_jump = not _has_jump(rules, "FORWARD", POLICIES)
+        needs_dns_jump = self._dns is not None and not _has_jump(rules, "INPUT", DNS_POLICIES)
+        return restore_input(wanted, present, whole=True, jump=needs_jump, dns_jump=needs_dns_jump)
 
 
 async def run(enforcers: Sequence[Enforcer], client: Client, *, closed: bool) -> None:
@@ -160,7 +176,8 @@ async def run(enforcers: Sequence[Enforcer], client: Client, *, closed: bool) ->
             group.create_task(enforcer.run((pods, namespaces), closed=closed), name="policies")
 
 
-def _has_jump(rules: list[str], hook: str = "FORWARD", chain: str = POLICIES) -> bool:
+def _has_jump(rules: list[str], hook: str, chain: str) -> bool:
+    """Return whether ``rules``, as iptables-save prints them, jump from the built-in chain ``hook`` to ``chain``."""
     return any(rule.startswith(f"-A {hook} ") and rule.endswith(f"-j {chain}") for rule in rules)
 
 
@@ -170,9 +187,9 @@ async def remove(tables: Iptables) -> None:
     present = saved.chains.get("mangle", set())
     if POLICIES in present:
         rules = saved.rules["mangle"]
-        await tables.restore(
-            removal_input(present, jump=_has_jump(rules), dns_jump=_has_jump(rules, "INPUT", DNS_POLICIES))
-        )
+        has_jump = _has_jump(rules, "FORWARD", POLICIES)
+        has_dns_jump = _has_jump(rules, "INPUT", DNS_POLICIES)
+        await tables.restore(removal_input(present, jump=has_jump, dns_jump=has_dns_jump))
 
 
 def _strip_to_policy_fields(obj: Object) -> Object:
