@@ -2,7 +2,7 @@
 
 import asyncio
 from base64 import b64decode, b64encode
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -18,7 +18,10 @@ from minik8s.operatorcheck._checkpoint import Ref, Version
 _ROOT = "/registry/"
 #: Bookkeeping, which no operator is judged by.
 _IGNORED = tuple(f"{_ROOT}{name}/" for name in ("events", "leases", "masterleases", "ranges", "ipaddresses"))
-_ALL_KEYS = dict.fromkeys(("key", "rangeEnd"), b64encode(b"\0").decode())
+#: A zero byte, in base64 like all keys and values in etcd's JSON API.
+_ZERO_KEY = b64encode(b"\0").decode()
+#: The range of all keys: etcd reads a zero byte as the lowest key in ``key``, and as no upper bound in ``rangeEnd``.
+_ALL_KEYS = {"key": _ZERO_KEY, "rangeEnd": _ZERO_KEY}
 
 #: Called with an object's previous and new version. One of them is None for a creation or a deletion.
 Listener = Callable[[Ref, Version | None, Version | None], None]
@@ -30,14 +33,17 @@ class Recorder:
     def __init__(self, home: Home) -> None:
         self.store = snapshots.store(home)
         self.objects: dict[Ref, Version] = {}
-        #: The built-in controllers' service accounts, which appear on first use. They are not among the objects.
+        #: The built-in controllers' service accounts. They appear on first use, which is not the operator's doing, so
+        #: they are not among the objects. They are kept so that a reset of the store can preserve them: deleting an
+        #: account would revoke the token of a running controller.
         self.controller_accounts: snapshots.Snapshot = {}
         self.revision = 0
         self.listeners: list[Listener] = []
-        self._refs: dict[str, Ref] = {}
+        self._refs: dict[str, Ref] = {}  # by store key, because a deletion's event carries only the key
         self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
+        """Record the store's current objects, and start to follow its changes in the background."""
         listed = await self.store.json("POST", "/v3/kv/range", body=_ALL_KEYS)
         for pair in listed["kvs"]:
             self._record(pair, deleted=False)
@@ -52,7 +58,8 @@ class Recorder:
 
     async def catch_up(self) -> None:
         """Wait until all changes so far are recorded. Raises CheckError if the watch has ended."""
-        response = await self.store.json("POST", "/v3/kv/range", body={"key": _ALL_KEYS["key"]})
+        # Any read will do: only the store's revision in the response header is needed.
+        response = await self.store.json("POST", "/v3/kv/range", body={"key": _ZERO_KEY})
         while self.revision < int(response["header"]["revision"]):
             if self._task is None or self._task.done():
                 cause = self._task.exception() if self._task else None
@@ -65,20 +72,30 @@ class Recorder:
         await self.store.json("POST", "/v3/kv/put", body=body)
 
     async def _watch(self) -> None:
+        """Record each change after ``revision``, until the store ends the watch."""
+        async for line in _lines(await self._open_watch()):
+            watch_response = orjson.loads(line)["result"]
+            for event in watch_response.get("events") or ():
+                self._record(event["kv"], deleted=event.get("type") == "DELETE")
+                self.revision = int(event["kv"]["mod_revision"])
+
+    async def _open_watch(self) -> AsyncIterator[bytes]:
+        """Start a watch on all keys after ``revision``, and return the response body: one JSON message a line."""
         server = urlsplit(self.store.config.server)
         location = httpstream.Location(server.hostname or "", server.port or 0, self.store.config.ssl_context())
         request = orjson.dumps({"createRequest": {**_ALL_KEYS, "startRevision": str(self.revision + 1)}})
         response = await httpstream.send(location, "POST", "/v3/watch", [("Host", location.authority)], request)
-        tail = b""
-        async for chunk in response.body():
-            *lines, tail = (tail + chunk).split(b"\n")
-            for line in lines:
-                for event in orjson.loads(line)["result"].get("events") or ():
-                    self._record(event["kv"], deleted=event.get("type") == "DELETE")
-                    self.revision = int(event["kv"]["mod_revision"])
+        return response.body()
 
     def _is_controller_account(self, key: str) -> bool:
-        name = key.removeprefix(f"{_ROOT}serviceaccounts/kube-system/")
+        """Return whether a store key is that of a built-in controller's service account.
+
+        Such an account is ``kube-system/NAME``, for which a ClusterRoleBinding ``system:controller:NAME`` exists.
+        """
+        accounts_prefix = f"{_ROOT}serviceaccounts/kube-system/"
+        if not key.startswith(accounts_prefix):
+            return False
+        name = key.removeprefix(accounts_prefix)
         return f"{_ROOT}clusterrolebindings/system:controller:{name}" in self._refs
 
     def _record(self, pair: dict[str, Any], *, deleted: bool) -> None:
@@ -108,6 +125,15 @@ class Recorder:
             self.objects[ref] = new
         for listener in self.listeners:
             listener(ref, old, new)
+
+
+async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yield the complete lines of a byte stream, whose chunks may end in the middle of one."""
+    partial_line = b""
+    async for chunk in chunks:
+        *lines, partial_line = (partial_line + chunk).split(b"\n")
+        for line in lines:
+            yield line
 
 
 def _decoded(key: str, value: bytes) -> Object:
