@@ -14,7 +14,7 @@ _COMPARABLE = ("int", "uint", "double", "bool", "duration", "timestamp", "string
 
 
 def _is_less(left: Any, right: Any) -> bool:
-    """Report whether ``one`` is less than ``other``. Raises Failure if they are not comparable."""
+    """Report whether ``left`` is less than ``right``. Raises Failure if they are not comparable."""
     kinds = {type(left), type(right)}
     if isinstance(left, list) or (len(kinds) > 1 and not kinds <= {int, UInt, float}):
         raise Failure(NO_SUCH_OVERLOAD)
