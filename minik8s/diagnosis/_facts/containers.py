@@ -77,6 +77,10 @@ def data_of(obj: Object | None) -> dict[str, str]:
     return {**dict.fromkeys((obj or {}).get("binaryData") or (), ""), **data}
 
 
+def _names_host(text: str, host: str) -> bool:
+    return bool(re.search(rf"(?<![\w.-]){re.escape(host)}(?![\w-])", text))
+
+
 def _seconds(start: str | None, end: str | None) -> float | None:
     return meta.parse_time(end) - meta.parse_time(start) if start and end else None
 
@@ -404,7 +408,7 @@ class Container(Vertex):
         """An edge for each address that it calls. A failure there explains its own unless its log points elsewhere."""
         text = " ".join((*self.errors, *self.failures)).lower()
         logged = self._logged_addresses(self.failures)
-        named = [each for each in self.addresses if re.search(rf"(?<![\w.-]){re.escape(each.host)}(?![\w-])", text)]
+        named = [each for each in self.addresses if _names_host(text, each.host)]
         is_anonymous = not named and all(names.is_ip(each.host) for each in logged)
         is_own_error = not self.failures and any(map(logs.is_local_error, self.errors))
         edges = []
@@ -439,8 +443,24 @@ class Container(Vertex):
         """The containers behind the Services that its trouble may come from, one pod of each."""
         targets = [edge.target for edge in self.calls if edge.relation is Relation.DEPENDS]
         services = [each.service for each in targets if isinstance(each, calls.Call) and each.service]
-        pods = [pod for service in services for pod in (network.Backends.at(self.facts, service).pods or [])[:1]]
-        return [Container.at(self.facts, pod, spec["name"]) for pod in pods for spec in pod["spec"]["containers"]]
+        return [server for service in services for server in self._behind(service)]
+
+    @cached_property
+    def slow_server(self) -> "Container | None":
+        """The container behind a Service that, according to its log, does not answer in time."""
+        timeouts = " ".join(filter(logs.is_timeout, self.errors)).lower()
+        for address in self.addresses:
+            resolved = _names_host(timeouts, address.host) and calls.resolve(self.facts, address.host, self.namespace)
+            if resolved and (servers := self._behind(resolved[1])):
+                return servers[0]
+        return None
+
+    def _behind(self, service: Object) -> list["Container"]:
+        """Return the containers of one pod of a Service."""
+        pods = network.Backends.at(self.facts, service).pods
+        if not pods:
+            return []
+        return [Container.at(self.facts, pods[0], spec["name"]) for spec in pods[0]["spec"]["containers"]]
 
     @property
     def dns_denial(self) -> Denial | None:

@@ -44,6 +44,10 @@ _REJECTED = re.compile(
     r"|(invalid|wrong|bad|incorrect) (user\S* )?(password|credential|token|api.?key)|ACCESS_REFUSED",
     re.IGNORECASE,
 )
+_TIMED_OUT = re.compile(r"(?i)timed out|deadline exceeded|timeout ?(error|exception|exceeded)|\btimeout$")
+_MALFORMED_ADDRESS = re.compile(
+    r"(?i)\b(invalid|malformed|unsupported|unknown|missing|pars(e|ing))\W+(\w+ )?(ur[li]|address|scheme|protocol|port)"
+)
 _LOGIN = re.compile(r"(?i)\b(log|sign)[ -]?in\b")
 #: A server's record of a client's mistake, which is no error of the server's.
 _ACCESS_LOG = re.compile(r'client: |HTTP/[\d.]+"|code 40\d')
@@ -109,6 +113,16 @@ def is_remote_error(line: str) -> bool:
 def is_waiting(line: str) -> bool:
     """Return whether a line says that the program waits for something."""
     return bool(re.search("(?i)waiting|not ready|retry|timed out", line))
+
+
+def is_timeout(line: str) -> bool:
+    """Return whether a line says that an answer did not come in time."""
+    return bool(_TIMED_OUT.search(line))
+
+
+def is_malformed_address(line: str) -> bool:
+    """Return whether a line objects to the form of an address, and not to what happened when it was called."""
+    return bool(_MALFORMED_ADDRESS.search(line))
 
 
 def is_tolerated(line: str) -> bool:

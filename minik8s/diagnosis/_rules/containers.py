@@ -39,6 +39,7 @@ _THROTTLED_PERIODS = 50
 #: A container keeps logging errors if it has lately logged this many, and one line in this many is one.
 _MANY_ERRORS = 3
 _TIMED_OUT = re.compile("timed out|timeout|deadline exceeded", re.IGNORECASE)
+_advises_slow_server = advises("{server:if}See why {server.ref}, which it calls, does not answer: {server:log}")
 
 
 @cause("{reason}", proximate=True)
@@ -72,6 +73,7 @@ def cannot_start(it: Container) -> Seen:
 @shows("{is_timed:if}the kubelet probably killed it: it ran for as long as a failing {it.probe.kind} probe allows")
 @shows("{is_graceful:if}exit code 0 only means that it shut down cleanly when told to", "{it.probe}")
 @shows("exit code {code} usually means that {meaning}", "restarts: {restarts}")
+@_advises_slow_server
 @advises("{it.is_running:if}Read what it logged before it ended: {it:previous_log}")
 @advises("Read what it logged before it ended: {it:log}")
 def exits(it: Container) -> Seen:
@@ -90,6 +92,7 @@ def exits(it: Container) -> Seen:
             is_graceful=bool(it.probe and not code),
             meaning=None if it.probe or it.is_oom_killed else _EXIT_CODES.get(code),
             restarts=it.restarts or None,
+            server=it.slow_server,
             log=logs.excerpt(it.log),
         )
 
@@ -97,12 +100,14 @@ def exits(it: Container) -> Seen:
 @symptom("{reason}")
 @says("{it.probe.failure}", "the {it.probe.kind} probe of container {it.name} has not succeeded yet")
 @shows("container {it.name}, {it.probe}", "the pod listens on {listening}")
+@_advises_slow_server
 @advises("See why the program does not pass the probe: {it:log}")
 def not_ready(it: Container) -> Seen:
     """A readiness or startup probe keeps the container from being ready."""
     if it.state is State.UNREADY and it.probe:
         reason = "Unhealthy" if it.probe.failure else "NotReady"
-        yield seen(reason=reason, listening=it.sockets and it.sockets.describe(), log=logs.excerpt(it.log))
+        listening = it.sockets and it.sockets.describe()
+        yield seen(reason=reason, listening=listening, server=it.slow_server, log=logs.excerpt(it.log))
 
 
 @symptom("PodInitializing")
@@ -119,6 +124,7 @@ def initializing(it: Container) -> Seen:
 @symptom("LogError")
 @says("{is_repeated:if}container {it.name} runs, but keeps logging errors")
 @says("container {it.name} runs, but its log ends in an error: {line}")
+@_advises_slow_server
 @advises("Read its whole log: {it:log}")
 def logs_errors(it: Container) -> Seen:
     """A running container keeps logging errors. If its log merely ends in one, that is noted."""
@@ -131,6 +137,7 @@ def logs_errors(it: Container) -> Seen:
             weight=firm_if(is_repeated, HINT),
             is_repeated=is_repeated,
             line=it.lines[-1],
+            server=it.slow_server,
             log=[*dict.fromkeys(it.lines)],
         )
 

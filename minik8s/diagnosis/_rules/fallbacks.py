@@ -2,11 +2,12 @@
 
 import posixpath
 import re
+from itertools import filterfalse
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, logs, names, podspec, workloads
-from minik8s.diagnosis._facts.containers import Container, State
+from minik8s.diagnosis._facts.containers import Container, State, Variable
 from minik8s.diagnosis._rules.evidence import Seen, seen
 from minik8s.diagnosis._rules.programs import SHELLS
 from minik8s.diagnosis._rules.table import advises, refinement, says, shows
@@ -15,14 +16,26 @@ from minik8s.diagnosis._rules.table import advises, refinement, says, shows
 _TELLING_LENGTH = 3
 
 
+def _is_unanswered(line: str) -> bool:
+    return logs.is_network_error(line) or logs.is_timeout(line)
+
+
+def _holds_service_address(container: Container, variable: Variable) -> bool:
+    hosts = [address.host for address in container.addresses if address.variable == variable.name]
+    return any(calls.resolve(container.facts, host, container.namespace) for host in hosts)
+
+
 @refinement(proximate=True)
 @says("the error names the value {value:quoted} of {variable}", "the error names {variable}")
 @says("the error names {path}, which comes from {source}", "the error is about its configuration, from {source}")
 @advises("Correct it there, as the error says: {source:edit}", "Correct it in the container's env, as the error says.")
 def blamed_setting(it: Container) -> Seen:
     """An error names one of the container's variables, its value, or a file from a ConfigMap."""
-    for line in (each for each in reversed(it.errors) if not logs.is_network_error(each)):
+    for line in filterfalse(_is_unanswered, reversed(it.errors)):
         for variable in it.variables.values():
+            # An error quotes the address of a failed call whatever went wrong at the other end.
+            if _holds_service_address(it, variable) and not logs.is_malformed_address(line):
+                continue
             is_shown = not variable.is_secret and not podspec.CREDENTIAL.search(variable.name)
             is_telling = is_shown and len(variable.value) >= _TELLING_LENGTH
             words = [variable.name, *([variable.value] if is_telling else ())]
@@ -45,7 +58,7 @@ def blamed_setting(it: Container) -> Seen:
 @advises("Check that address, and that whatever has it runs and can be reached from the nodes.")
 def outside_unreachable(it: Container) -> Seen:
     """A network error names a configured address outside the cluster."""
-    for line in filter(logs.is_network_error, reversed(it.errors)):
+    for line in filter(_is_unanswered, reversed(it.errors)):
         for address in (each for each in it.addresses if each.host in line and not names.is_local(each.host)):
             if not calls.resolve(it.facts, address.host, it.namespace):
                 yield seen(address=address, log=[line])
