@@ -375,7 +375,7 @@ CASES = {
         "TCP", "UDP", "allowed for TCP only"),
     "no_cluster_dns": (
         lambda on: [calling("web", spec={"hostNetwork": on}), app()], True, False, "ClusterFirstWithHostNet"),
-    "name_not_resolved": (lambda host: [calling(host), app()], "wbe", "example.com", "Use the name web."),
+    "name_not_resolved": (lambda host: [calling(host), app()], "wbe", "example.com", "use the name web."),
     "pod_name_not_resolved": (
         lambda name: [calling(f"{name}.web"), service(clusterIP="None"), pod()], "web-1", "10-0-0-1",
         "has that hostname"),

@@ -39,3 +39,16 @@ def test_the_address_of_a_service_is_blamed_only_for_its_form(line, rule):
 def test_a_timeout_outside_the_cluster_names_the_address():
     client = logging("ERROR GET http://example.com/: timed out", env=env(CART_URL="http://example.com/"))
     assert first_finding(client).rule == "outside_unreachable"
+
+
+@pytest.mark.parametrize(
+    ("host", "advice"),
+    [
+        ("rate", "Create the Service rate in namespace shop. Only if the one in namespace other is meant"),
+        ("rate.shop.svc", "Create the Service rate in namespace shop."),
+        ("rate.ohter.svc", "If that Service is meant, use the name rate.other."),
+    ],
+)
+def test_a_missing_service_is_to_be_created_although_another_namespace_has_a_namesake(host, advice):
+    namesake = obj("Service", "rate", namespace="other")
+    assert first_finding(cases.calling(host), namesake).advice.startswith(advice)

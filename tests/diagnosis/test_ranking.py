@@ -181,7 +181,7 @@ def test_a_warning_about_a_dependency_reaches_the_answer():
 def test_a_short_name_does_not_reach_another_namespace():
     answer = ask("http://web/", app(), source=pod(name="client", namespace="other"))
     assert [(hop.name, hop.state) for hop in answer.hops] == [("dns", "failed")]
-    assert answer.findings[0].advice.startswith("Use the name web.shop.")
+    assert "use the name web.shop " in answer.findings[0].advice
 
 
 def test_an_address_in_a_mounted_file_is_followed():

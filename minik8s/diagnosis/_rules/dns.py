@@ -11,6 +11,7 @@ from minik8s.diagnosis._facts.network import Alias, Backends
 from minik8s.diagnosis._facts.policies import EGRESS
 from minik8s.diagnosis._rules.evidence import HINT, SUSPECT, Seen, firm_if, seen
 from minik8s.diagnosis._rules.table import advises, cause, says, shows
+from minik8s.diagnosis.model import Ref
 
 _shows_source = shows("the address is in {it.address.source}")
 
@@ -47,8 +48,13 @@ def no_cluster_dns(it: Call) -> Seen:
 @says("{it.host} does not resolve: a Service's name is NAME.NAMESPACE.svc.cluster.local")
 @shows("closest: {meant} in namespace {meant:namespace}")
 @_shows_source
-@advises("{is_elsewhere:if}Use the name {meant:name}.{meant:namespace}. A short name works only in its own namespace.")
-@advises("Use the name {meant:name}.", "Create the Service, or correct the name.")
+@advises(
+    "{is_namesake:if}Create the Service {wanted:name} in namespace {wanted:namespace}. "
+    "Only if the one in namespace {meant:namespace} is meant, use the name {meant:name}.{meant:namespace} instead."
+)
+@advises("{is_elsewhere:if}If that Service is meant, use the name {meant:name}.{meant:namespace}.")
+@advises("If that Service is meant, use the name {meant:name}. Otherwise create the missing one.")
+@advises("Create the Service, or correct the name.")
 def name_not_resolved(it: Call) -> Seen:
     """No Service has a name that is called. One with a similar name, or in another namespace, is suggested."""
     looks_like_host = it.address.port or "." in it.host or "HOST" in it.address.variable or not it.address.variable
@@ -56,8 +62,22 @@ def name_not_resolved(it: Call) -> Seen:
         wanted = next((each.ref for each in reversed(names.candidates(it.host, it.namespace))), None)
         is_elsewhere = bool(it.suggestion and meta.namespace(it.suggestion) != it.namespace)
         weight = firm_if(it.is_certain, SUSPECT if it.suggestion and not it.is_shipped else HINT)
-        edge = (it.ref, wanted)
-        yield seen(None, weight, hop="dns", edge=edge, wanted=wanted, meant=it.suggestion, is_elsewhere=is_elsewhere)
+        yield seen(
+            weight=weight,
+            hop="dns",
+            edge=(it.ref, wanted),
+            wanted=wanted,
+            meant=it.suggestion,
+            is_elsewhere=is_elsewhere,
+            is_namesake=_suggests_namesake(it, wanted),
+        )
+
+
+def _suggests_namesake(call: Call, wanted: Ref | None) -> bool:
+    """Return whether the suggestion is in another namespace than ``wanted``, whose own namespace is not misspelt."""
+    if not (wanted and call.suggestion) or meta.namespace(call.suggestion) == wanted.namespace:
+        return False
+    return wanted.namespace == call.namespace or wanted.namespace in (call.facts.namespaces() or ())
 
 
 @cause("{reason}", proximate=True)
