@@ -75,6 +75,11 @@ def with_password(word):
     return [client, server, secret("client", word=word), secret("server", word="hunter2")]
 
 
+def logging_in_as(user):
+    client = crashed("password authentication failed", env=env(DB_HOST="db", DB_USER=user))
+    return [client, app("db", log='DETAIL:  Role "geo" does not exist.', ports=[{"containerPort": 5432}])]
+
+
 def changed(age):
     fields = [{"time": ago(age), "fieldsV1": {"f:data": {"f:mode": {}}}}]
     config = obj("ConfigMap", "files", data={"mode": "fast"}, metadata={"managedFields": fields})
@@ -226,6 +231,10 @@ CASES = {
     "address_in_use": (
         lambda spec: crashed("address already in use", spec=spec), TWO, {}, "another (proxy) has the port"),
     "secret_encoding": (with_password, "hunter2\n", "hunter3", "ends in a newline"),
+    "refuses_logins": (
+        lambda port: pod("FATAL: password authentication failed", ports=[{"containerPort": port}]), 5432, 80,
+        "passwords of its clients"),
+    "unknown_user": (logging_in_as, "geo", "rate", "the user in variable DB_USER does not exist"),
     "credential_differs": (with_password, "hunter3", "hunter2", "differs from the server's variable PASSWORD"),
     "credential_refused": (
         lambda line: crashed(line, env=env(API_TOKEN="x")), "401 Unauthorized", "404", "variable API_TOKEN"),

@@ -52,3 +52,38 @@ def test_a_timeout_outside_the_cluster_names_the_address():
 def test_a_missing_service_is_to_be_created_although_another_namespace_has_a_namesake(host, advice):
     namesake = obj("Service", "rate", namespace="other")
     assert first_finding(cases.calling(host), namesake).advice.startswith(advice)
+
+
+REFUSAL = 'FATAL:  password authentication failed for user "geo"'
+
+
+def database(line=REFUSAL):
+    return app("db", 5432, f"{line}\n" * 3, env=env(POSTGRES_PASSWORD="hunter2"), extra={"sockets": [5432]})
+
+
+def refused_client(password, age=850):
+    """A client of :func:`database`, whose Secret was last written ``age`` seconds ago."""
+    login = secret("login", word=password)
+    login["metadata"]["managedFields"] = [{"time": ago(age), "fieldsV1": {"f:data": {"f:word": {}}}}]
+    variables = env(PGHOST="db", PGPASSWORD=("secret", "login", "word"))
+    return [logging(f"ERROR connection to server failed: {REFUSAL}", env=variables), login]
+
+
+@pytest.mark.parametrize(
+    ("client", "rule"),
+    [
+        (refused_client("hunter2"), "credential_refused"),
+        (refused_client("hunter3"), "credential_differs"),
+        (refused_client("hunter3", age=10), "stale_configuration"),
+    ],
+)
+def test_the_client_is_blamed_for_a_login_that_a_database_refuses(client, rule):
+    findings = ask("shop", client, database()).findings
+    assert findings[0].rule == rule
+    assert {str(finding.path[-1]) for finding in findings} == {"pod/web"}
+
+
+def test_a_database_that_refuses_logins_is_healthy_unless_the_login_is_its_own():
+    assert ask("shop", database()).healthy
+    replica = database(f"FATAL:  could not connect to the primary server: {REFUSAL}")
+    assert first_finding(replica).rule == "credential_refused"

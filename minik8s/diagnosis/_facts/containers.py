@@ -4,7 +4,7 @@ import base64
 import enum
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
@@ -35,6 +35,8 @@ _MOST_LOGGED = 3
 _STARTING = (None, "ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 _SIGNALLED = (137, 143)
 _FIRST_SIGNAL_CODE = 128
+#: The usual ports of SQL Server, MySQL, NATS, PostgreSQL, RabbitMQ, Redis and MongoDB.
+_DATABASE_PORTS = (1433, 3306, 4222, 5432, 5672, 6379, 27017)
 
 
 class State(enum.Enum):
@@ -243,19 +245,36 @@ class Container(Vertex):
         return self.facts.log(self.obj, self.name, _READY_LINES, seconds=RECENT_SECONDS)
 
     @cached_property
+    def refused_logins(self) -> list[str]:
+        """The lines in which it, as a running database server, turns clients away. They are not its own errors."""
+        refusals = list(filter(logs.refuses_client, self.log[-_READY_LINES:]))
+        return refusals if refusals and not self.has_exited and self._is_database() else []
+
+    def _is_database(self) -> bool:
+        if any(port["containerPort"] in _DATABASE_PORTS for port in self.spec.get("ports") or ()):
+            return True
+        # The sockets are the whole pod's, and a sidecar of a database is one of its clients.
+        sockets = self.sockets if len(self.obj["spec"]["containers"]) == 1 else None
+        return sockets is not None and any(sockets.on_port(port, "TCP") for port in _DATABASE_PORTS)
+
+    def own_errors(self, lines: Sequence[str]) -> list[str]:
+        """Return the errors among some lines of its log, without the logins that it refused."""
+        return [line for line in logs.errors(lines) if not (self.refused_logins and logs.refuses_client(line))]
+
+    @cached_property
     def lines(self) -> list[str]:
         """The lines of its log, and of the runtime's and the probe's messages, that bear on its current state."""
         if self.state is State.BLOCKED:
             return self.waiting.get("message", "").splitlines()
         if self.state is State.FINE:
-            last = [line for line in logs.errors(self.log[-_LAST_LINES:]) if not logs.is_tolerated(line)]
+            last = [line for line in self.own_errors(self.log[-_LAST_LINES:]) if not logs.is_tolerated(line)]
             # Errors that it has outlived are history, and one that it keeps repeating is not.
-            is_current = bool(last) and (last[-1] == self.log[-1] or len(logs.errors(self.recent_log)) > 1)
+            is_current = bool(last) and (last[-1] == self.log[-1] or len(self.own_errors(self.recent_log)) > 1)
             return last if is_current else []
         output = [self.probe.failure] if self.probe and self.probe.handler == "exec" else []
         if self.has_exited and not self.probe:
             return [*logs.excerpt(self.log), *self.log[-_FINAL_LINES:], *self.ended.get("message", "").splitlines()]
-        return [*logs.errors(self.log[-_FINAL_LINES:]), *output]
+        return [*self.own_errors(self.log[-_FINAL_LINES:]), *output]
 
     @cached_property
     def errors(self) -> list[str]:

@@ -48,6 +48,9 @@ _TIMED_OUT = re.compile(r"(?i)timed out|deadline exceeded|timeout ?(error|except
 _MALFORMED_ADDRESS = re.compile(
     r"(?i)\b(invalid|malformed|unsupported|unknown|missing|pars(e|ing))\W+(\w+ )?(ur[li]|address|scheme|protocol|port)"
 )
+_UNKNOWN_USER = re.compile(r'(?i)\b(?:role|user) \\?"(?P<user>[^"\\]+)\\?" does not exist')
+#: A database is a client too, when it replicates or pools the connections to another.
+_OWN_LOGIN = re.compile(r"(?i)connect\w* to\b|\b(primary|master|upstream) (server|node|aborted|replied)|server login")
 _LOGIN = re.compile(r"(?i)\b(log|sign)[ -]?in\b")
 #: A server's record of a client's mistake, which is no error of the server's.
 _ACCESS_LOG = re.compile(r'client: |HTTP/[\d.]+"|code 40\d')
@@ -138,6 +141,17 @@ def is_rejection(line: str) -> bool:
 def is_refused_login(line: str) -> bool:
     """Return whether a line records a failed login, and names nothing that the program itself calls."""
     return is_rejection(line) and bool(_LOGIN.search(line)) and not _REMOTE.search(line)
+
+
+def unknown_user(line: str) -> str:
+    """Return the user that a database's line says does not exist, or an empty string."""
+    match = _UNKNOWN_USER.search(line)
+    return match["user"] if match else ""
+
+
+def refuses_client(line: str) -> bool:
+    """Return whether a line, if a database server logs it, records that it turned a client away."""
+    return bool(is_rejection(line) or unknown_user(line)) and not _OWN_LOGIN.search(line)
 
 
 def excerpt(lines: Sequence[str], *also: str) -> tuple[str, ...]:

@@ -129,7 +129,7 @@ def initializing(it: Container) -> Seen:
 def logs_errors(it: Container) -> Seen:
     """A running container keeps logging errors. If its log merely ends in one, that is noted."""
     if it.state is State.FINE and it.lines:
-        errors = [line for line in logs.errors(it.recent_log) if not logs.is_tolerated(line)]
+        errors = [line for line in it.own_errors(it.recent_log) if not logs.is_tolerated(line)]
         # A refused login may be the program's record of its own user's mistake.
         errors = [line for line in errors if not logs.is_refused_login(line)]
         is_repeated = len(errors) >= _MANY_ERRORS and len(errors) * _MANY_ERRORS >= len(it.recent_log)

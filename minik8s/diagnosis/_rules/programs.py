@@ -3,13 +3,14 @@
 import base64
 import posixpath
 import re
+from collections.abc import Iterator
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, logs, network, podspec
 from minik8s.diagnosis._facts.containers import Container, State, Variable
 from minik8s.diagnosis._rules.evidence import HINT, SUSPECT, Seen, Weight, firm_if, seen
-from minik8s.diagnosis._rules.table import advises, cause, refinement, says, shows, shows_near_miss
+from minik8s.diagnosis._rules.table import advises, cause, note, refinement, says, shows, shows_near_miss
 
 SHELLS = ("sh", "bash", "ash", "dash", "zsh")
 TOKEN_DIRECTORY = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -137,6 +138,32 @@ def _is_base64_text(value: str) -> bool:
     return bool(is_base64 and re.fullmatch(rb"[ -~]+\n?", base64.b64decode(value)))
 
 
+@note("container {it.name} refuses logins, so check the user names and passwords of its clients: {it:log}")
+def refuses_logins(it: Container) -> Seen:
+    """A database server has lately refused a client's login."""
+    if it.refused_logins and any(map(logs.refuses_client, it.recent_log)):
+        yield seen()
+
+
+@refinement()
+@says("{server} refuses it, and logs that the user in {variable} does not exist")
+@advises("Create that user in the database, or correct the user's name.")
+def unknown_user(it: Container) -> Seen:
+    """A failing container logs in as a user that its database server does not have."""
+    for server in it.servers if it.failures else ():
+        users = set(filter(None, map(logs.unknown_user, server.refused_logins)))
+        for variable in it.variables.values():
+            if _user_in(variable) in users:
+                yield seen(server=server.ref, variable=variable)
+
+
+def _user_in(variable: Variable) -> str:
+    """Return the user's name that a variable holds, alone or in a URL; or an empty string."""
+    if match := re.search(r"://([^/:@]+)[^/@]*@", variable.value):
+        return match[1]
+    return variable.value if "USER" in variable.name.upper() else ""
+
+
 def _expected(server: Container) -> list[Variable]:
     flags = re.findall(r"(--(?:requirepass|password|token))[ =]['\"]?([^\s'\"$]+)", " ".join(server.command))
     return [*server.credentials, *(Variable(f"argument {flag}", value) for flag, value in flags)]
@@ -150,7 +177,14 @@ def _expected(server: Container) -> list[Variable]:
 def credential_differs(it: Container) -> Seen:
     """A server refuses the container, whose password or token is not among the server's."""
     line = next(filter(logs.is_rejection, reversed(it.lines)), "")
-    servers = [server for server in it.servers if _expected(server)] if line else []
+    if not line:
+        return
+    # What the container read from an object that has changed since is unknown, and cannot be compared.
+    outdated = {reference.target for reference, _ in _changed_since_start(it)}
+    if any(variable.source in outdated for variable in it.credentials):
+        return
+
+    servers = [server for server in it.servers if _expected(server)]
     for server in servers:
         expected = _expected(server)
         values = {each.value for each in expected}
@@ -324,10 +358,16 @@ def optional_reference(it: Container) -> Seen:
 @advises("If the new values are right, restart the pods to give them those (mk8s rollout restart).")
 def stale_configuration(it: Container) -> Seen:
     """A ConfigMap or Secret changed after the container had read it for good."""
+    for reference, changed in _changed_since_start(it):
+        yield seen(None, SUSPECT, target=reference.target, reference=reference, changed=changed)
+
+
+def _changed_since_start(it: Container) -> Iterator[tuple[podspec.Reference, str]]:
+    """Yield each reference that is read only at the start and whose object has changed since, with the time."""
     fixed = {f"volume {mount['name']}" for mount in it.mounts if mount.get("subPath")}
     for reference in it.references(with_volumes=True) if it.started else ():
         is_fixed = reference.used_by in fixed or not reference.used_by.startswith("volume")
         if is_fixed and (target := it.facts.get(reference.target)):
             changed = podspec.changed_at(target, f"'f:{reference.key}'" if reference.key else "'f:data'")
             if changed and meta.parse_time(changed) > meta.parse_time(it.started) + 1:
-                yield seen(None, SUSPECT, target=target, reference=reference, changed=changed)
+                yield reference, changed
