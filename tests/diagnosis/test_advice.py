@@ -87,3 +87,30 @@ def test_a_database_that_refuses_logins_is_healthy_unless_the_login_is_its_own()
     assert ask("shop", database()).healthy
     replica = database(f"FATAL:  could not connect to the primary server: {REFUSAL}")
     assert first_finding(replica).rule == "credential_refused"
+
+
+def with_user(name, line):
+    client = crashed(line, env=env(PGHOST="db", PGUSER=("secret", "login", "user")))
+    return [client, secret("login", user=name), app("db")]
+
+
+def sharing_password(password):
+    client = logging("AUTH failed: WRONGPASS", env=env(DB_HOST="db", DB_AUTH=("secret", "login", "password")))
+    return [client, secret("login", password=password), app("db", **mounting(secret={"secretName": "login"}))]
+
+
+@pytest.mark.parametrize(
+    ("objects", "is_cause"),
+    [
+        (sharing_password("hunter2\n"), True),
+        (sharing_password("hunter2"), False),
+        (with_user("hunter\n", "There was a problem connecting to the database"), True),
+        (with_user("hunter", "There was a problem connecting to the database"), False),
+        (with_user("hunter\n", "syntax error in line 3"), False),
+        (with_user("hunter\n", "connection refused"), False),
+    ],
+)
+def test_a_newline_in_a_secret_explains_a_refused_login_or_a_crash_without_another_reason(objects, is_cause):
+    answer = ask("shop", objects)
+    assert (answer.findings[0].rule == "secret_encoding") == is_cause
+    assert "hunter" not in str(answer.to_json())

@@ -4,6 +4,7 @@ import base64
 import posixpath
 import re
 from collections.abc import Iterator
+from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import _wording
@@ -119,18 +120,27 @@ def address_in_use(it: Container) -> Seen:
 def secret_encoding(it: Container) -> Seen:
     """A value from a Secret ends in a newline, or was encoded twice."""
     line = it.line(r"auth|password|credential|token|denied|login|invalid|\\n|401|mismatch|WRONGPASS")
-    accepted = [variable.value for server in it.servers for variable in server.credentials] if line else []
-    for variable in (each for each in it.variables.values() if each.is_secret and each.value not in accepted):
-        has_newline = variable.value.endswith("\n") and variable.value.count("\n") == 1
-        if has_newline or (line and _is_base64_text(variable.value)):
-            yield seen(
-                None,
-                firm_if(line, HINT),
-                variable=variable,
-                secret=variable.source,
-                is_encoded=not has_newline,
-                log=[line],
-            )
+    shared = [variable.value for server in it.servers for variable in server.credentials] if line else []
+    is_rejected = any(map(logs.is_rejection, it.lines))
+    files = [credential for credential in it.credentials if credential.name not in it.variables] if is_rejected else []
+
+    for variable in (each for each in (*it.variables.values(), *files) if each.is_secret):
+        # A server with the same value may still strip its newline, and so may a program that reads it from a file.
+        may_be_accepted = variable.value in shared or variable in files
+        evidence: dict[str, Any] = {"variable": variable, "secret": variable.source, "log": [line]}
+        if variable.value.endswith("\n") and variable.value.count("\n") == 1:
+            is_suspect = is_rejected or _crashes_unexplained(it)
+            yield seen(None, firm_if(line and not may_be_accepted, SUSPECT if is_suspect else HINT), **evidence)
+        elif line and not may_be_accepted and _is_base64_text(variable.value):
+            yield seen(is_encoded=True, **evidence)
+
+
+def _crashes_unexplained(it: Container) -> bool:
+    """Return whether the program keeps failing by itself, and blames neither its files nor the network."""
+    is_killed = it.is_oom_killed or it.probe
+    if it.state is not State.CRASHING or is_killed or not it.ended.get("exitCode"):
+        return False
+    return not any(logs.is_local_error(line) or logs.is_network_error(line) for line in it.errors)
 
 
 def _is_base64_text(value: str) -> bool:
