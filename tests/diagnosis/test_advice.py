@@ -114,3 +114,16 @@ def test_a_newline_in_a_secret_explains_a_refused_login_or_a_crash_without_anoth
     answer = ask("shop", objects)
     assert (answer.findings[0].rule == "secret_encoding") == is_cause
     assert "hunter" not in str(answer.to_json())
+
+
+@pytest.mark.parametrize(
+    ("message", "names_bundle"),
+    [
+        ('failed calling webhook "guard": tls: x509: certificate signed by unknown authority', True),
+        ('failed calling webhook "guard": connection refused', False),
+        ('admission webhook "guard" denied the request: the image has no x509 signature', False),
+    ],
+)
+def test_a_webhook_whose_certificate_is_not_trusted_points_at_its_ca_bundle(message, names_bundle):
+    refused = workload("ReplicaSet", status=cases.LACKING | conditions(ReplicaFailure=(True, "FailedCreate", message)))
+    assert ("caBundle" in first_finding(refused).advice) == names_bundle

@@ -1,5 +1,6 @@
 """Rules about workloads apart from their pods, and about autoscalers, budgets and quotas."""
 
+import re
 from typing import Any
 
 from minik8s.apimachinery import cron, hollow, meta, quantity, tolerations
@@ -22,11 +23,15 @@ from minik8s.diagnosis._rules.table import CONTROLLERS, advises, cause, note, sa
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import last_event
 
-#: Part of the API server's refusal -> advice. ``{n}`` is the namespace flag.
+#: A pattern in the API server's refusal -> advice. ``{n}`` is the namespace flag.
 _REFUSALS = {
     "exceeded quota": "Lower the replicas or their requests, or have the quota raised: mk8s describe quota{n}",
     "failed quota": "Give every container the requests and limits that the quota counts, or add a LimitRange.",
     "violates PodSecurity": "Set the securityContext that the message asks for.",
+    "failed calling webhook.*(x509|verify certificate)": (
+        "Set the webhook's clientConfig.caBundle to the CA that signed its server's certificate. "
+        "That certificate must be current, and for the name that is called."
+    ),
     "failed calling webhook": "Repair the webhook's server.",
     "admission webhook": "Change the pod template so that the webhook admits it.",
     "ValidatingAdmissionPolicy": "Change the pod template so that the policy admits it.",
@@ -51,7 +56,8 @@ def refused(it: Workload) -> Seen:
     """The API server refuses the pods: for a quota, a LimitRange, admission or a missing account."""
     if it.refusal:
         message = it.refusal.get("message", "")
-        remedy = next((text for part, text in _REFUSALS.items() if part in message), "").format(n=it.ref.namespace_flag)
+        remedies = (text for pattern, text in _REFUSALS.items() if re.search(pattern, message))
+        remedy = next(remedies, "").format(n=it.ref.namespace_flag)
         candidates = it.facts.all("ResourceQuota", it.namespace) if "quota: " in message else []
         quotas = [quota for quota in candidates if f"quota: {meta.name(quota)}" in message]
         older = workloads.serving_predecessor(it.facts, it.obj) if "exceeded quota" in message else None
