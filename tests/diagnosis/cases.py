@@ -256,6 +256,9 @@ CASES = {
     "optional_reference": (
         lambda key: [crashed(env=env(A=("configMap", "files", key, True))), FILES], "app.cnf", "app.conf",
         "being optional"),
+    "missing_object": (
+        lambda name: [crashed(f'Error getting shop/{name}: configmaps "{name}" not found'), FILES], "nginx", "files",
+        "Create configmap/nginx"),
     "stale_configuration": (changed, 10, 850, "was changed after container main started"),
     "read_only": (
         lambda on: crashed("mkdir /var/x: Read-only file system", securityContext={"readOnlyRootFilesystem": on}),

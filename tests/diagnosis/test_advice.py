@@ -127,3 +127,9 @@ def test_a_newline_in_a_secret_explains_a_refused_login_or_a_crash_without_anoth
 def test_a_webhook_whose_certificate_is_not_trusted_points_at_its_ca_bundle(message, names_bundle):
     refused = workload("ReplicaSet", status=cases.LACKING | conditions(ReplicaFailure=(True, "FailedCreate", message)))
     assert ("caBundle" in first_finding(refused).advice) == names_bundle
+
+
+@pytest.mark.parametrize(("variables", "rule"), [([], "missing_variable"), (env(DB_PASSWORD="x"), "exits")])
+def test_a_variable_that_the_log_asks_for_is_the_cause_unless_it_is_set(variables, rule):
+    log = "Error: the password is not specified.\nYou must specify DB_PASSWORD to a non-empty value."
+    assert first_finding(crashed(log, env=variables)).rule == rule

@@ -12,10 +12,17 @@ from minik8s.diagnosis._facts import calls, logs, network, podspec
 from minik8s.diagnosis._facts.containers import Container, State, Variable
 from minik8s.diagnosis._rules.evidence import HINT, SUSPECT, Seen, Weight, firm_if, seen
 from minik8s.diagnosis._rules.table import advises, cause, note, refinement, says, shows, shows_near_miss
+from minik8s.diagnosis.model import Ref
 
 SHELLS = ("sh", "bash", "ash", "dash", "zsh")
 TOKEN_DIRECTORY = "/var/run/secrets/kubernetes.io/serviceaccount"
-_UNSET = "not set|unset|unbound|required|missing|must be|KeyError|undefined|not defined|not specified|is empty"
+_UNSET = (
+    "not set|unset|unbound|required|missing|must (be|set|specify|provide)|KeyError|undefined|not defined|not specified"
+    "|is empty"
+)
+#: The resources that programs commonly read from the API server when they start -> their kinds.
+_READ_AT_START = {"configmaps": "ConfigMap", "secrets": "Secret", "services": "Service"}
+_NOT_FOUND = rf'({"|".join(_READ_AT_START)}) \\?"([a-z0-9.-]+)\\?" not found'
 _IN_A_SHELL = 'Run the command in a shell: ["sh", "-c", "..."]'
 _RESTART = "then restart the pods (mk8s rollout restart)."
 
@@ -360,6 +367,24 @@ def optional_reference(it: Container) -> Seen:
             is_typo = near.get("closest") or _wording.closest(reference.key, keys)
             weight = SUSPECT if is_typo and (it.state is not State.FINE or it.lines) else HINT
             yield seen(None, weight, reference=reference, missing=reference.target, keys=keys, **near)
+
+
+@refinement()
+@says("the program asks the API server for {missing}, which does not exist in namespace {missing:namespace}")
+@shows_near_miss
+@advises("Create {missing}, or correct the name that the program is given.")
+def missing_object(it: Container) -> Seen:
+    """The log quotes the API server's answer that a ConfigMap, Secret or Service is not found, and it still is not."""
+    line = it.line(_NOT_FOUND)
+    match = re.search(_NOT_FOUND, line)
+    if not match or logs.is_tolerated(line):
+        return
+    resource, name = match.groups()
+    qualified = re.search(rf"(?<![\w/.-])([a-z0-9-]+)/{re.escape(name)}(?![\w.-])", " ".join([line, *it.command]))
+    missing = Ref(_READ_AT_START[resource], name, qualified[1] if qualified else it.namespace)
+    if it.facts.is_missing(missing):
+        weight = SUSPECT if it.state is not State.FINE else HINT
+        yield seen(None, weight, missing=missing, log=[line], **it.facts.near_miss(missing))
 
 
 @cause("StaleConfiguration")
