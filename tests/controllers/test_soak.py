@@ -34,7 +34,7 @@ async def manager(
     # Shrink the bounded caches, so that they are full from the start.
     for module, limit in (
         (events, "_CACHE_LIMIT"),
-        (eventcorrelator, "_LIMIT"),
+        (eventcorrelator, "_MAX_ENTRIES"),
         (garbagecollector, "_ABSENT_LIMIT"),
         (garbagecollector, "_PRESENT_LIMIT"),
     ):

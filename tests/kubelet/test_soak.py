@@ -12,7 +12,7 @@ PODS = 12
 
 
 async def test_kubelet_retains_no_state_for_deleted_pods(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module, limit in ((events, "_CACHE_LIMIT"), (eventcorrelator, "_LIMIT")):
+    for module, limit in ((events, "_CACHE_LIMIT"), (eventcorrelator, "_MAX_ENTRIES")):
         monkeypatch.setattr(module, limit, 3)  # the event caches are bounded: fill them at once
     kubelet = await node.start()
     probe = {"exec": {"command": ["true"]}, "periodSeconds": 1}
