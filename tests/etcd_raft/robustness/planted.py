@@ -107,8 +107,8 @@ def hasty_notice() -> None:
     from minik8s.etcd_raft.server.watch import WatchStream
 
     def answer(self: WatchStream) -> None:
-        if self._progress_asked:
-            self._progress_asked = False
+        if self._progress_requested:
+            self._progress_requested = False
             self._respond(watch_id=-1)
 
     # Bringing watchers up to date takes its time, so that notices find them behind.
