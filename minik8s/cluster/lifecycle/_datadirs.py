@@ -16,6 +16,7 @@ import orjson
 
 from minik8s.cluster import ClusterError, disk
 from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle.failure import _NoSpaceError
 from minik8s.cluster.processes import control
 from minik8s.cluster.spec import Spec
 from minik8s.componentbase.host import statefile
@@ -165,7 +166,7 @@ def _run(home: Home, verb: str, source: Path | None, *arguments: str, request: A
         return process.stdout
     reason = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
     if full_disk or "No space left" in reason:
-        raise ClusterError(full_disk or f"no space left in {home.path} for a copy of the store: free some")
+        raise _NoSpaceError(full_disk or f"no space left in {home.path} for a copy of the store: free some")
     if process.returncode in _CRASHES:
         raise DamagedStore(
             f"{source}: the database is damaged ({signal.Signals(-process.returncode).name} on reading it)"

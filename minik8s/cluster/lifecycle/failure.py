@@ -10,6 +10,10 @@ from minik8s.cluster.home import Home
 _TRACEBACK_PREFIXES = ("  ", "Traceback (most recent call")
 
 
+class _NoSpaceError(ClusterError):
+    """The disk is full. The message already names it and the remedy."""
+
+
 @contextmanager
 def explained(home: Home) -> Iterator[None]:
     """Convert an OSError or a subprocess failure in the block to ClusterError."""
@@ -19,7 +23,7 @@ def explained(home: Home) -> Iterator[None]:
         raise
     except OSError as error:
         if disk.is_no_space(error):
-            raise ClusterError(disk.explain(error, home)) from None
+            raise _NoSpaceError(disk.explain(error, home)) from None
         where = f"{error.filename}: " if error.filename else ""
         raise ClusterError(f"{where}{error.strerror or error}") from error
     except subprocess.SubprocessError as error:

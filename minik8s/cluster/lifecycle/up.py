@@ -383,7 +383,8 @@ def _roll_back_on_failure(startup: _Startup) -> Iterator[None]:
         yield
     except BaseException as error:
         is_cluster_error = isinstance(error, ClusterError)
-        hint = failure.disk_hint(home) if is_cluster_error and "no space left" not in str(error) else ""
+        names_the_disk = isinstance(error, failure._NoSpaceError)
+        hint = failure.disk_hint(home) if is_cluster_error and not names_the_disk else ""
         if not was_running:
             if isinstance(error, KeyboardInterrupt):
                 startup.progress.note("interrupted: taking down what was started")
