@@ -114,6 +114,7 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
     )
     event_ttl: float = period("1h", "how long events are kept")
     enable_resource_metrics: bool = flag(True, "serve metrics.k8s.io while no extension API server does")
+    enable_dashboard: bool = flag(True, "serve the files of mk8s dashboard at /dashboard/")
     enable_fault_injection: bool = flag(
         False, "serve /debug/faults, through which an administrator can disturb clients"
     )

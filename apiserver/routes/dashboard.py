@@ -9,6 +9,7 @@ from pathlib import Path
 from fastapi import APIRouter
 
 import minik8s
+from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, json_response, not_allowed, page_not_found
@@ -39,6 +40,8 @@ def _files() -> dict[str, Path]:
 
 
 def _file(request: Request, context: Context, name: str) -> Response:
+    if not context.options.enable_dashboard:
+        raise StatusError(404, "NotFound", "the dashboard is switched off (addons.dashboard in the cluster file)")
     file = _files().get(name or "index.html")
     if file is None:
         return page_not_found()

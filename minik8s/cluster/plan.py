@@ -102,7 +102,7 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
         proxy_client_cert_file=pki / "front-proxy-client.crt",
         proxy_client_key_file=pki / "front-proxy-client.key",
         service_cluster_ip_range=spec.service_cidrs,
-        cluster_dns=spec.dns_address,
+        cluster_dns=spec.dns_address if spec.has_addon("dns") else "",
         default_storage_class="standard" if spec.has_addon("storage") else "",
         default_ingress_class="standard" if spec.has_addon("ingress") else "",
         service_account_issuer=f"https://kubernetes.default.svc.{CLUSTER_DOMAIN}",
@@ -115,6 +115,8 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
     )
     if not spec.has_addon("metrics"):
         flags += flags_of(enable_resource_metrics="false")
+    if not spec.has_addon("dashboard"):
+        flags += flags_of(enable_dashboard="false")
     if spec.settings.get("fault-injection"):
         flags += flags_of(enable_fault_injection="true")
     result.processes.append(Process(name, "minik8s.apiserver", flags, API, spec.api_url(number) + "/readyz"))
@@ -225,7 +227,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         **({"nodeport_addresses": f"{address},127.0.0.1"} if spec.bridged and not spec.iptables else {}),
         cluster_cidr=spec.cluster_cidrs,
         cluster_domain=CLUSTER_DOMAIN,
-        cluster_dns=spec.dns_address,
+        cluster_dns=spec.dns_address if spec.has_addon("dns") else "",
         host_address=spec.machine_address,
         **({"pod_bridge_interface": "pod+"} if spec.dual else {}),  # dual-stack pods each have their own link
         healthz_bind_address=f"{address}:{health_port}",

@@ -13,7 +13,13 @@ from minik8s.cluster.spec import Spec
 
 #: The flags that the plan gives our components, and that upstream's lack.
 _ONLY_OURS = {
-    "apiserver": ("cluster-dns", "default-storage-class", "default-ingress-class", "enable-resource-metrics"),
+    "apiserver": (
+        "cluster-dns",
+        "default-storage-class",
+        "default-ingress-class",
+        "enable-dashboard",
+        "enable-resource-metrics",
+    ),
     "kubelet": ("cluster-cidr",),
     "proxy": ("cluster-dns", "cluster-domain", "host-address", "pod-bridge-interface"),
 }

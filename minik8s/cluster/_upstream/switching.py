@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from minik8s.apimachinery.meta import Object
     from minik8s.kubeclient import Client
 
-_ADDON_KINDS = {"storage": "StorageClass", "ingress": "IngressClass"}
+_ADDON_KINDS = {"storage": "StorageClass", "ingress": "IngressClass", "dns": "Service"}
 _PLURALS = {"StorageClass": "storageclasses", "IngressClass": "ingressclasses"}
 
 

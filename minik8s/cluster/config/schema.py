@@ -184,6 +184,8 @@ class Addons(_Model):
     ingress: bool = True
     storage: bool = True
     metrics: bool = True
+    dns: bool = True
+    dashboard: bool = True
 
 
 def _parsed_by(parse: Any) -> AfterValidator:

@@ -25,10 +25,10 @@ def test_cluster_file_turns_the_ingress_stand_in_off(file: Any, stand_in: bool) 
     assert options.read(ingress.flags).stand_in is stand_in
 
 
-@pytest.mark.parametrize("off", ["", "loadBalancer", "ingress", "storage", "metrics"])
+@pytest.mark.parametrize("off", ["", "loadBalancer", "ingress", "storage", "metrics", "dns", "dashboard"])
 def test_cluster_file_switches_each_addon_off(off: str) -> None:
     file = Cluster.model_validate({"addons": {off: False}} if off else {})
-    spec = Spec("shop", settings=settings.from_config(file, "shop", Path("/")))
+    spec = Spec("shop", bridged=True, settings=settings.from_config(file, "shop", Path("/")))
     spec.ports = spec.preferred_ports()
     plan = full_plan(spec, Home("shop", Path("/home")))
     flags = {process.name: process.flags for process in plan.processes + plan.on_demand}
@@ -38,5 +38,8 @@ def test_cluster_file_switches_each_addon_off(off: str) -> None:
         "ingress": "ingress" in flags or api.default_ingress_class,
         "storage": api.default_storage_class,
         "metrics": api.enable_resource_metrics,
+        "dns": api.cluster_dns or "--cluster-dns=10.96.0.10" in flags["proxy-node-1"],
+        "dashboard": api.enable_dashboard,
     }
     assert [name for name, value in is_on.items() if not value] == ([off] if off else [])
+    assert "--cluster-dns=10.96.0.10" in flags["kubelet-node-1"]  # where a replacement answers
