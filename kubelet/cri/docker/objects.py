@@ -165,7 +165,7 @@ def container_host_config(
         "OomScoreAdj": oom_score_adj,
         **resources(config.resources),
     }
-    if sandbox_config.pids_limit:  # the engine has no cgroup for the pod: each container has the limit
+    if sandbox_config.pids_limit:  # most pods have no cgroup of their own: each container has the limit
         host_config.setdefault("PidsLimit", sandbox_config.pids_limit)
     if not security.privileged:
         host_config["MaskedPaths"] = list(security.masked_paths)

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+from minik8s.kubelet.cri.docker._podcgroups import node_cgroups
 from minik8s.kubelet.cri.docker.objects import ROOT_DIR, TYPE
 from minik8s.kubelet.network.cni import attachment
 
@@ -38,6 +39,11 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
                 problems.append(f"container {entry['Names'][0]}: {error.explanation}")
     finally:
         api.close()
+    if not problems:
+        try:
+            node_cgroups(root_dir).remove()
+        except OSError as error:
+            problems.append(f"cgroup {error.filename}: {error.strerror}")
     problems += attachment.purge(Path(root, "docker", "network"))
     shutil.rmtree(os.path.join(root, "docker"), ignore_errors=True)
     return problems

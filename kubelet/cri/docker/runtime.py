@@ -17,6 +17,7 @@ from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, NamespaceMode, NotFound, RuntimeServiceError, SandboxState
 from minik8s.kubelet.cri.docker import _podman, events, objects, pause, sessions
+from minik8s.kubelet.cri.docker._podcgroups import PodCgroups
 from minik8s.kubelet.cri.docker._reattach import reattach
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.images import DockerImages
@@ -80,6 +81,7 @@ class DockerRuntime:
         self._inherited: set[str] = set()  # an earlier kubelet's sandboxes, until their network has been checked
         self._events = EventHub()
         self._pins = Pins(engine.endpoint)
+        self._pod_cgroups = PodCgroups(root_dir)
         self._pumps: dict[str, LogPump] = {}
         self._starting: dict[str, asyncio.Event] = {}
         self._watcher: asyncio.Task[None] | None = None
@@ -95,6 +97,7 @@ class DockerRuntime:
         self._state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
         if has_root():
             self._network = network(self._state_dir / "network", self._cni)
+            await self._pod_cgroups.start(self._engine)
         else:
             logger.warning("not root: pods are on the engine's own bridge network")
         for entry in await self._list("container"):
@@ -235,6 +238,7 @@ class DockerRuntime:
         if config.log_directory:
             os.makedirs(config.log_directory, mode=0o755, exist_ok=True)
         host_config = objects.sandbox_host_config(config, own_network=self._network is not None)
+        host_config |= self._pod_cgroups.host_config(config)
         body: dict[str, Any] = {
             "Image": image,
             "Labels": objects.sandbox_labels(config) | self._node_labels,
@@ -247,6 +251,7 @@ class DockerRuntime:
             body["ExposedPorts"] = {port: {} for port in host_config["PortBindings"]}
         sandbox_id = await self._create(objects.sandbox_name(config), body)
         try:
+            self._pod_cgroups.create(config)
             await self._engine.call("start", sandbox_id)
             ip = ""
             if own_network and self._network is not None:
@@ -302,7 +307,11 @@ class DockerRuntime:
         for container in sorted(await self.list_containers(), key=lambda c: -c.created_at):
             if container.pod_sandbox_id == pod_sandbox_id:
                 await self.remove_container(container.id)
+        uids = {sandbox.id: sandbox.metadata.uid for sandbox in await self.list_pod_sandbox()}
         await self._remove(pod_sandbox_id)
+        uid = uids.pop(pod_sandbox_id, "")
+        if uid and uid not in uids.values():
+            self._pod_cgroups.remove(uid)
         directory = self._sandbox_dir(pod_sandbox_id)
         for name in ("hosts", "resolv.conf"):
             (directory / name).unlink(missing_ok=True)
@@ -389,6 +398,7 @@ class DockerRuntime:
                 recursive_by_default=self._engine.recursive_read_only,
             ),
         }
+        body["HostConfig"] |= self._pod_cgroups.host_config(sandbox_config)
         if sandbox_config.network is NamespaceMode.NODE:
             body["Hostname"] = sandbox_config.hostname  # else it has the sandbox's
         if config.command:

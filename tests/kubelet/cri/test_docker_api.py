@@ -5,6 +5,7 @@ import base64
 import contextlib
 import json
 import re
+from dataclasses import replace
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
@@ -20,9 +21,10 @@ from minik8s.kubelet.cri.api import (
     PodSandboxMetadata,
     RuntimeServiceError,
 )
+from minik8s.kubelet.cri.docker import _podcgroups, events, logs
 from minik8s.kubelet.cri.docker import engine as engine_module
-from minik8s.kubelet.cri.docker import events, logs
 from minik8s.kubelet.cri.docker import runtime as runtime_module
+from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.images import progress
 
 POD = PodSandboxConfig(PodSandboxMetadata("pod", "uid", "default"), hostname="pod")
@@ -34,6 +36,7 @@ class FakeEngine:
 
     def __init__(self):
         self.created, self.requests, self.connections = [], [], set()
+        self.cgroup_driver = "cgroupfs"
         self.streams = {path: asyncio.Queue() for path in ("/events", "/images/create", "/containers/c/logs")}
 
     def send(self, path, *chunks):
@@ -66,6 +69,8 @@ class FakeEngine:
                 "MinAPIVersion": "1.44",
                 "KernelVersion": "6.8.0-1-generic",
             }
+        if path == "/info":
+            return {"CgroupDriver": self.cgroup_driver}
         if path == "/containers/json":
             return []
         if path == "/containers/create":
@@ -104,6 +109,34 @@ async def docker(tmp_path, monkeypatch):
 async def test_a_sandbox_has_the_address_of_the_engines_bridge(docker):
     _, runtime, _ = docker
     assert (await runtime.pod_sandbox_status(await runtime.run_pod_sandbox(POD))).ips == ["172.17.0.2"]
+
+
+@pytest.mark.parametrize(
+    ("driver", "limit", "is_shared"), [("cgroupfs", 9, True), ("cgroupfs", 0, False), ("systemd", 9, False)]
+)
+async def test_pod_with_limits_gets_a_cgroup_where_the_driver_allows(
+    docker, tmp_path, monkeypatch, driver, limit, is_shared
+):
+    fake, runtime, _ = docker
+    fake.cgroup_driver = driver
+    written = {}
+    hierarchies = cgroups.Hierarchies(1, dict.fromkeys(("cpu", "memory", "pids"), str(tmp_path)))
+    monkeypatch.setattr(_podcgroups, "detect", lambda: hierarchies)
+    monkeypatch.setattr(cgroups, "_write", written.__setitem__)
+    runtime._pod_cgroups = _podcgroups.PodCgroups(str(tmp_path))
+    await runtime._pod_cgroups.start(runtime._engine)
+
+    pod = replace(POD, memory_limit_in_bytes=limit)
+    await runtime.create_container(
+        await runtime.run_pod_sandbox(pod), ContainerConfig(ContainerMetadata("a"), "i"), pod
+    )
+
+    sandbox_parent, parent = (created["HostConfig"].get("CgroupParent") for created in fake.created)
+    assert parent == sandbox_parent
+    if is_shared:
+        assert written[f"{tmp_path}{parent}/memory.limit_in_bytes"] == "9"
+    else:
+        assert (parent, written) == (None, {})
 
 
 async def test_the_event_watcher_survives_bad_events_and_a_broken_stream(docker, caplog):

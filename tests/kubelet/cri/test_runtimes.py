@@ -24,6 +24,8 @@ from minik8s.kubelet.cri.api import (
     SandboxState,
     SecurityContext,
 )
+from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
+from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.eviction import _layers
 from minik8s.kubelet.logfiles import rotated
@@ -143,6 +145,21 @@ async def test_memory_beyond_the_limit_is_an_oom_kill(node: AnyNode) -> None:
         return (await node.runtime.container_status(container)).reason == "OOMKilled"
 
     await node.until(told_why, "the reason, which containerd learns apart from the end")
+
+
+async def test_pod_level_memory_limit_holds_its_containers(node: AnyNode) -> None:
+    sandbox = await node.sandbox(memory_limit_in_bytes=32 << 20)
+    is_docker = node.engine.endpoint == DOCKER
+    if is_docker and (await node.runtime._engine.call("info"))["CgroupDriver"] != "cgroupfs":
+        pytest.skip("with the systemd driver, Docker's pods have no cgroup")
+    hog = "while [ ! -e /go ]; do sleep 0.02; done; exec dd if=/dev/zero of=/dev/null bs=200M count=1"
+    container = await node.run(sandbox, hog)  # without a limit of its own
+    await node.let_it_end(container, "touch /go")
+    assert (await node.ended(container)).exit_code == 137
+
+    await node.runtime.remove_pod_sandbox(sandbox)
+    [root, *_] = Cgroups(detect(), cgroup_key(node.root_dir)).directories("")
+    assert not list(Path(root).glob("pod*"))
 
 
 async def test_security_context_user_volumes_and_read_only_root_are_applied(node: AnyNode, tmp_path: Path) -> None:
