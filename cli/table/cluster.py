@@ -45,16 +45,19 @@ LOCAL = (
         "[-- COMMAND [ARGUMENT...]]",
         """
         --setup=[]: manifests or a kustomization to apply before the operator starts; may be repeated
-        --apply=[]: the samples, which are created, updated, deleted and created again; may be repeated
+        --apply=[]: the samples, which are created, changed field by field, and deleted; may be repeated
         --steps='': file with the steps to take instead, after the samples are created
         --deployment='': the setup's Deployment that is the operator (default: the one with a role binding)
-        --budget=3m: start no fault after this time; confirming a finding takes up to --timeout more
+        --accept='': file with the identities of findings that do not fail the check
+        --budget=5m: how long the check may take
+        --resume='': an earlier report of --json; explore only the fault points that have not passed there
         --settle=5s: how long nothing must change until the operator counts as done with a step
         --timeout=70s: how long the operator gets to recover from a fault
         --jobs=0: runs at a time (default: two for each CPU)
         --seed=0: decides the order of the fault points, and which writes fail with 500 and which with 503
         --only=[]: check only this fault point, as a report names it, or none with 'undisturbed'; may be repeated
         --host-network=false: let COMMAND use this machine's network, one run at a time
+        --in-cluster=false: also give COMMAND a Pod's service account token and $KUBERNETES_SERVICE_HOST
         --json='': file to write the report to as JSON
         --junit='': file to write the report to as JUnit XML
         """,

@@ -1,4 +1,4 @@
-"""What undisturbed runs show: leftovers, stuck finalizers, writes that change nothing, and requests while idle."""
+"""What undisturbed runs show: unhealthy samples, leftovers, stuck finalizers, and needless requests."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -6,14 +6,16 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from minik8s.apimachinery import meta
-from minik8s.operatorcheck._checkpoint import Checkpoint, Ref
+from minik8s.operatorcheck._baseline import Names
+from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, is_custom
+from minik8s.operatorcheck._harm import generic_name
+from minik8s.operatorcheck._health import complaint
 from minik8s.operatorcheck._injector import Request, Trace, WatchKey
 from minik8s.operatorcheck._points import Occurrence
 from minik8s.operatorcheck._report import Finding
-from minik8s.operatorcheck._steps import is_custom
 
 #: Operators often keep these on purpose, because they hold data or are shared.
-_OFTEN_KEPT = ("PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition")
+OFTEN_KEPT = ("PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition")
 _BUILT_IN_FINALIZERS = ("kubernetes.io/", "batch.kubernetes.io/", "foregroundDeletion", "orphan")
 #: The rates for one object, per second, at which writes or other requests count as a hot loop.
 _HOT_WRITES = 2.0
@@ -39,7 +41,11 @@ class _IdleRate(NamedTuple):
 
 @dataclass
 class Observation:
-    """An undisturbed run. Its lists have an entry for each step; ``applied`` accumulates, and ``deleted`` does not."""
+    """An undisturbed run. Its lists have an entry for each step; ``applied`` accumulates, and ``deleted`` does not.
+
+    ``failure`` says why the step after the last checkpoint could not be taken, if it was tried. ``names`` is
+    what all undisturbed runs have shown about random names.
+    """
 
     trace: Trace
     checkpoints: list[Checkpoint] = field(default_factory=list)
@@ -51,12 +57,19 @@ class Observation:
     exits: list[str] = field(default_factory=list)
     panics: set[str] = field(default_factory=set)
     output: str = ""
+    failure: str = ""
+    names: Names = field(default_factory=Names)
 
     def add(self, checkpoint: Checkpoint, pause: float, applied: Iterable[Ref], deleted: Iterable[Ref]) -> None:
         self.checkpoints.append(checkpoint)
         self.pauses.append(pause)
         self.applied.append(frozenset(applied))
         self.deleted.append(frozenset(deleted))
+
+    def alias(self, ref: Ref) -> str:
+        """Return an object's name with ``*`` for its random parts."""
+        version = self.checkpoints[-1].changed.get(ref) if self.checkpoints else None
+        return self.names.alias(ref.kind, version.pattern if version else ref.name)
 
 
 def stuck_finalizers(checkpoint: Checkpoint) -> dict[Ref, list[str]]:
@@ -86,22 +99,64 @@ def leftovers(observation: Observation, step: int) -> list[Ref]:
     return sorted(ref for ref in survivors if not has_other_owner(ref))
 
 
+def never_healthy(observation: Observation) -> dict[Ref, str]:
+    """Return the custom samples whose status has a complaint after every step, each with the first one. A sample
+    without a status counts if it has got a finalizer, and the operator has written to nothing else.
+    """
+    samples = {ref for applied in observation.applied for ref in applied if is_custom(ref.group)}
+    wrote_only_samples = observation.trace.written <= samples
+
+    def trouble(obj: meta.Object) -> str:
+        is_idle = wrote_only_samples and meta.finalizers(obj) and not obj.get("status")
+        return "the operator adds a finalizer, and does nothing else" if is_idle else complaint(obj)
+
+    complaints: dict[Ref, list[str]] = {}
+    for checkpoint, applied in zip(observation.checkpoints, observation.applied, strict=True):
+        for ref in sorted(applied & checkpoint.objects.keys()):
+            if is_custom(ref.group) and not meta.is_deleting(checkpoint.objects[ref].obj):
+                complaints.setdefault(ref, []).append(trouble(checkpoint.objects[ref].obj))
+    return {ref: texts[0] for ref, texts in complaints.items() if all(texts)}
+
+
+def health_finding(complaints: dict[Ref, str], output: str) -> Finding:
+    details = [f"{ref}: {text}" for ref, text in complaints.items()]
+    explanation = (
+        "Without any fault, these samples never became healthy, so the faults test only the operator's first lines. "
+        "Add what they need with --setup or --apply. If it is a Pod's answer, which a hollow node cannot give, accept "
+        "this finding."
+    )
+    identities = sorted({f"never-healthy:{ref.kind}" for ref in complaints})
+    summary = f"A sample never becomes healthy: {details[0]}"
+    return Finding("never-healthy", summary, explanation, details, output=output, identities=identities)
+
+
+def _identities(category: str, refs: Iterable[Ref], observation: Observation) -> list[str]:
+    """Name objects as :func:`._harm.identity` does."""
+    samples = {ref.name for applied in observation.applied for ref in applied}
+    return sorted({f"{category}:{ref.kind}:{generic_name(observation.alias(ref), samples)}" for ref in refs})
+
+
 def lasting_findings(observation: Observation, step: int, title: str, seconds: float) -> Iterator[Finding]:
     """Yield the stuck finalizers and leftovers of a step, after which the run has waited for ``seconds``."""
     if stuck := stuck_finalizers(observation.checkpoints[step]):
         details = [f"{ref} waits for {', '.join(names)}" for ref, names in sorted(stuck.items())]
         explanation = f"{seconds:g} s after {title}, without any fault, the operator had not removed these finalizers."
-        yield Finding("stuck-finalizer", "A deletion is stuck on a finalizer", explanation, details)
+        identities = _identities("stuck-finalizer", stuck, observation)
+        yield Finding(
+            "stuck-finalizer", "A deletion is stuck on a finalizer", explanation, details, identities=identities
+        )
     survivors = leftovers(observation, step)
     explanation = f"The operator created these, and they still existed {seconds:g} s after {title}."
     # They may belong to a sample that is still there, if the operator manages one.
     is_shared = not observation.applied[step].isdisjoint(
         observation.trace.written & observation.checkpoints[step].objects.keys()
     )
-    maybe_intended = [str(ref) for ref in survivors if is_shared or ref.kind in _OFTEN_KEPT]
-    if leaked := [str(ref) for ref in survivors if str(ref) not in maybe_intended]:
+    maybe_intended = [str(ref) for ref in survivors if is_shared or ref.kind in OFTEN_KEPT]
+    if leaked := [ref for ref in survivors if str(ref) not in maybe_intended]:
         advice = " Give them an owner reference, or delete them under a finalizer."
-        yield Finding("leftover", "Objects are left after deletion", explanation + advice, leaked)
+        identities = _identities("leftover", leaked, observation)
+        summary = "Objects are left after deletion"
+        yield Finding("leftover", summary, explanation + advice, list(map(str, leaked)), identities=identities)
     if maybe_intended:
         advice = " They may belong to the remaining samples." if is_shared else " That is often meant for such kinds."
         yield Finding(
@@ -114,17 +169,20 @@ def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iter
     rates_by_run = [_idle_rates(observation) for observation in runs]
     hot: list[str] = []
     polled: list[str] = []
+    identities = set()
     for request in sorted(set.intersection(*map(set, rates_by_run))):
         rate, count, step = min(rates[request] for rates in rates_by_run)
         is_hot = count >= _FEWEST_HOT and rate >= (_HOT_WRITES if request.is_write else _HOT_REQUESTS)
         line = f"{_describe(request.occurrence)}: {rate:.1f} a second after {titles[step]}"
         (hot if is_hot else polled).append(line)
+        if is_hot:
+            identities.add(f"hot-loop:{request.occurrence.verb}:{request.occurrence.ref.kind}")
     if hot:
         explanation = (
             "The operator repeats these requests although nothing else changes. Common causes are a status with a new "
             "timestamp in each reconcile, an update that fights a default, and an immediate requeue."
         )
-        yield Finding("hot-loop", "The operator never comes to rest", explanation, hot)
+        yield Finding("hot-loop", "The operator never comes to rest", explanation, hot, identities=sorted(identities))
     if polled:
         explanation = "The operator polls or retries although nothing changes. A watch would cost the API server less."
         yield Finding("idle-requests", "Requests while idle", explanation, polled, is_warning=True)
@@ -138,7 +196,8 @@ def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iter
         yield Finding("no-op-write", "Writes that change nothing", explanation, details, is_warning=True)
 
     if panics := set.intersection(*(observation.panics for observation in runs)):
-        yield Finding("panic", "The operator panics", "It does so without any fault.", sorted(panics))
+        names = sorted({f"failure:{generic_name(panic, ())}" for panic in panics})
+        yield Finding("panic", "The operator panics", "It does so without any fault.", sorted(panics), identities=names)
     if all(observation.exits for observation in runs):
         details = [f"it {ending}" for ending in runs[0].exits]
         explanation = "It does so without any fault, and was restarted as a Pod would be."

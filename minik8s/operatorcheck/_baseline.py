@@ -8,13 +8,14 @@ from functools import cached_property
 from itertools import takewhile
 from typing import Literal, NamedTuple
 
+from minik8s.operatorcheck import _relations
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
 
 _TOKEN = re.compile(r"[^-.]+")
 #: A longer value is shown from shortly before the place where it differs.
 _SHOWN = 120
 _CONTEXT = 20
-_SECRET_PATHS = ("data.", "stringData.", "metadata.annotations.kubectl.kubernetes.io/last-applied-configuration")
+_SECRET_PATHS = ("data.", "stringData.")
 _ABSENT = "absent"
 
 #: The values of one path in the objects that share an identity, sorted. Empty if none of them has the path.
@@ -24,13 +25,22 @@ _Values = tuple[str, ...]
 class Difference(NamedTuple):
     """One way in which a run differs from the baseline.
 
-    ``path`` is the field's path for a ``field`` difference, else the object's name. ``text`` is the whole sentence.
+    ``ref`` is the object's identity, ``path`` that of the field if one differs, and ``text`` the whole sentence. A
+    ``failure`` of the operator and a ``refused`` step have no object, and their ``path`` names them.
     """
 
-    category: Literal["missing", "extra", "recreated", "kept", "field", "failure"]
-    kind: str
+    category: Literal["missing", "extra", "stuck", "recreated", "kept", "field", "unequal", "failure", "refused"]
+    ref: Ref
     path: str
     text: str
+
+    @classmethod
+    def failure(cls, name: str, text: str) -> "Difference":
+        return cls("failure", Ref("", "", "", ""), name, text)
+
+    @property
+    def kind(self) -> str:
+        return self.ref.kind
 
     @property
     def can_heal(self) -> bool:
@@ -110,6 +120,16 @@ class _View:
             self._fields[identity] = {path: tuple(sorted(texts)) for path, texts in values.items()}
         return self._fields[identity]
 
+    @cached_property
+    def tokens(self) -> _relations.Values:
+        """The values that may take part in a relation, of the objects that have an identity to themselves."""
+        return {
+            (identity, path): value
+            for identity, group in self.groups.items()
+            if len(group.versions) == 1 and group.is_changed and (group.is_written or not group.is_derived)
+            for path, value in group.versions[0].tokens.items()
+        }
+
     def _renamed(self, text: str) -> str:
         return self._random_names.sub(lambda name: self._aliases[name[0]], text) if self._aliases else text
 
@@ -125,16 +145,19 @@ class Baseline:
         self.steps = min(map(len, runs))
         self.names = Names([run[self.steps - 1] for run in runs])
         self._views = [[_View(run[step], self.names) for run in runs] for step in range(self.steps)]
+        self._relations: dict[int, list[list[_relations.Place]]] = {}
 
     def learn(self, step: int, checkpoint: Checkpoint) -> None:
         """Accept another undisturbed outcome of a step."""
         self._views[step].append(_View(checkpoint, self.names))
+        self._relations.pop(step, None)
 
     def differences(self, step: int, checkpoint: Checkpoint, *, saw_all: bool = True) -> list[Difference]:
         """Return how the checkpoint differs from every undisturbed run, beginning with what the operator wrote.
 
         ``saw_all`` is false if the operator missed events, and so may rightly have skipped a replacement. An object
-        that a built-in controller derives from another is compared only if the operator writes it.
+        that a built-in controller derives from another is compared only if the operator writes it, but Pods that
+        every undisturbed run replaces must be replaced.
         """
         expected = self._views[step]
         actual = _View(checkpoint, self.names)
@@ -145,7 +168,25 @@ class Baseline:
             groups = [view.groups[identity] for view in views]
             if any(group.is_written for group in groups) or not any(group.is_derived for group in groups):
                 differences += _compare(identity, expected, actual, saw_all)
-        return differences
+            elif saw_all and identity.kind == "Pod" and _is_never_replaced(groups[-1], groups[:-1]):
+                differences.append(_kept(identity))
+        return [*differences, *self._broken_relations(step, actual)]
+
+    def _broken_relations(self, step: int, actual: _View) -> Iterator[Difference]:
+        if step not in self._relations:
+            self._relations[step] = _relations.equal_places([view.tokens for view in self._views[step]])
+        for (ref, path), (other_ref, other_path) in _relations.broken(self._relations[step], actual.tokens):
+            text = f"{ref}: {path} differs from {other_path} of {other_ref}; without a fault they are equal"
+            yield Difference("unequal", ref, path, text)
+
+
+def _is_never_replaced(group: _Group, usual: list[_Group]) -> bool:
+    """Return whether all of these objects have stayed, although each undisturbed run put new ones in their place."""
+    return bool(group.versions) and not group.lost and all(peer.lost and peer.versions for peer in usual)
+
+
+def _kept(identity: Ref) -> Difference:
+    return Difference("kept", identity, "", f"{identity} was not replaced, as it is without a fault")
 
 
 def _compare(identity: Ref, expected: list[_View], actual: _View, saw_all: bool) -> Iterator[Difference]:
@@ -156,10 +197,11 @@ def _compare(identity: Ref, expected: list[_View], actual: _View, saw_all: bool)
     count = len(group.versions)
     if count < min(counts):
         text = f"{identity}: {count} instead of {min(counts)}" if count else f"{identity} is missing"
-        yield Difference("missing", identity.kind, identity.name, text)
+        yield Difference("missing", identity, "", text)
     elif count > max(counts):
         text = f"{identity}: {count} instead of {max(counts)}" if max(counts) else f"{identity} should not exist"
-        yield Difference("extra", identity.kind, identity.name, text + _blocked_by(group.versions))
+        blocked_by = _blocked_by(group.versions)
+        yield Difference("stuck" if blocked_by else "extra", identity, "", text + blocked_by)
     elif count:
         if min(counts):
             yield from _compare_lifetimes(identity, usual, group, saw_all)
@@ -182,16 +224,12 @@ def _compare_lifetimes(identity: Ref, usual: list[_Group], group: _Group, saw_al
     most_deletions = max(peer.deleted for peer in usual)
     if "*" in identity.name:
         if group.lost > max(peer.lost for peer in usual):
-            yield Difference(
-                "recreated", identity.kind, identity.name, f"{identity} was deleted and replaced by a new one"
-            )
+            yield Difference("recreated", identity, "", f"{identity} was deleted and replaced by a new one")
     elif group.deleted > most_deletions:
         frequency = f" {group.deleted} times instead of {most_deletions}" if most_deletions else ""
-        yield Difference(
-            "recreated", identity.kind, identity.name, f"{identity} was deleted and created again{frequency}"
-        )
+        yield Difference("recreated", identity, "", f"{identity} was deleted and created again{frequency}")
     if saw_all and group.lost < min(peer.lost for peer in usual):
-        yield Difference("kept", identity.kind, identity.name, f"{identity} was not replaced, as it is without a fault")
+        yield _kept(identity)
 
 
 def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], actual: dict[str, _Values]) -> Iterator[Difference]:
@@ -209,9 +247,7 @@ def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], actual: dict
             actual_text, expected_text = _concealed(value, expected)
         else:
             actual_text, expected_text = _excerpts(", ".join(value) or _ABSENT, ", ".join(expected) or _ABSENT)
-        yield Difference(
-            "field", identity.kind, path, f"{identity}: {path} is {actual_text} instead of {expected_text}"
-        )
+        yield Difference("field", identity, path, f"{identity}: {path} is {actual_text} instead of {expected_text}")
 
 
 def _concealed(actual: _Values, expected: _Values) -> tuple[str, str]:

@@ -7,13 +7,15 @@ from typing import NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.operatorcheck._fields import flatten, masked
+from minik8s.apimachinery.resources import RESOURCES
+from minik8s.operatorcheck._fields import flatten, masked, tokens
 
 #: The API server appends this many random characters to a ``generateName``, which it first cuts to fit.
 _SUFFIX = 5
 _MAX_PREFIX = 58
 #: The groups of the built-in kinds whose controllers create objects.
 _BUILT_IN_OWNERS = ("v1", "apps/v1", "batch/v1")
+_BUILT_IN_GROUPS = frozenset(resource.api_version.rpartition("/")[0] for resource in RESOURCES)
 _SYSTEM_KINDS = ("Endpoints", "Node", "CSINode", "APIService", "FlowSchema", "PriorityLevelConfiguration")
 _SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease")
 
@@ -34,6 +36,10 @@ class Ref(NamedTuple):
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
 
+def is_custom(group: str) -> bool:
+    return group not in _BUILT_IN_GROUPS
+
+
 def name_pattern(name: str, generate_name: str) -> str:
     """Return ``prefix*`` for a generated name, or one that is still to be generated; else the name without UIDs."""
     is_generated = generate_name and (not name or name[:-_SUFFIX] == generate_name[:_MAX_PREFIX])
@@ -50,6 +56,10 @@ class Version:
     @cached_property
     def fields(self) -> dict[str, str]:
         return flatten(self.obj)
+
+    @cached_property
+    def tokens(self) -> dict[str, str]:
+        return tokens(self.obj)
 
     @cached_property
     def pattern(self) -> str:

@@ -3,55 +3,90 @@
 import asyncio
 import contextlib
 import time
-from collections import defaultdict
 from collections.abc import Iterator
 
 from minik8s.operatorcheck import CheckError, _audit, _rbac
 from minik8s.operatorcheck._audit import Observation
-from minik8s.operatorcheck._points import Point, StepActions, all_points, common_actions, schedule
+from minik8s.operatorcheck._editsearch import CONCURRENT_EDITS, EditSearch
+from minik8s.operatorcheck._health import complaint
+from minik8s.operatorcheck._permissions import PermissionCheck
+from minik8s.operatorcheck._points import Point, StepActions, all_points, common_actions, merged, schedule, without_code
 from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding, Result
 from minik8s.operatorcheck._search import WAITING_RUNS, Display, Limits, Search
 from minik8s.operatorcheck._testbed import Plan, Pool
 from minik8s.operatorcheck._trial import Expectation, Trial
 
+#: The end of the budget is kept for the last reviews and for removing the clusters: these seconds, or this share.
+_RESERVE_SECONDS = 12.0
+_RESERVE_SHARE = 0.15
+
 
 class Explorer:
     """Runs one check. ``run`` fills ``result``, which holds the findings so far even if it is cancelled."""
 
     def __init__(self, plan: Plan, limits: Limits, display: Display) -> None:
-        self.result = Result(limits.seed)
+        self.result = Result(limits.seed, accepted=limits.accepted)
         self._plan = plan
         self._limits = limits
         self._display = display
-        self._pool = Pool(plan, limits.jobs + WAITING_RUNS, display.warn)
+        self._pool = Pool(plan, limits.jobs + WAITING_RUNS + CONCURRENT_EDITS, display.warn)
         self._permissions: set[Permission] = set()
         self._expectation: Expectation | None = None
+        self._edits: EditSearch | None = None
+        self._unconfirmed: set[str] = set()
+        account = plan.setup.account
+        self._permission_check = PermissionCheck(plan, self._pool, account) if account else None
 
     async def run(self) -> None:
         """Run the check, and remove all clusters however it ends. Raises CheckError or ClusterError."""
         began = time.monotonic()
+        budget = self._limits.budget
+        seconds = budget - min(_RESERVE_SECONDS, _RESERVE_SHARE * budget) if self._limits.only is None else None
         try:
-            observations = await self._learn()
-            assert self._expectation
-            self._search = Search(self._plan, self._limits, self._pool, self._expectation, self.result, self._display)
-            with _first_error():
-                async with contextlib.aclosing(self._search), asyncio.TaskGroup() as self._tasks:
-                    if not self._limits.only:
-                        self._audit(observations)
-                    await self._search.explore(self._points(observations), began + self._limits.budget)
-            self._permissions |= self._search.permissions
+            await self._explore_for(seconds)
             if not self._limits.only:
                 await self._check_permissions()
         except asyncio.CancelledError:
             self.result.is_interrupted = True
             raise
         finally:
-            order = {point.id: number for number, point in enumerate(self.result.points)}
-            self.result.findings.sort(key=lambda finding: order.get(finding.only, -1))
-            self.result.seconds = time.monotonic() - began
+            self._add_edit_findings()
             self._display.status("removing the clusters")
             await self._pool.close()
+            self.result.seconds = time.monotonic() - began
+
+    async def _explore_for(self, seconds: float | None) -> None:
+        """Make all runs, and cancel those that are under way after ``seconds``."""
+        deadline = time.monotonic() + (float("inf") if seconds is None else seconds)
+        try:
+            async with asyncio.timeout(seconds) as budget:
+                observations = await self._learn()
+                assert self._expectation
+                search = Search(self._plan, self._limits, self._pool, self._expectation, self.result, self._display)
+                self._search = search
+                with _first_error():
+                    async with contextlib.aclosing(search), asyncio.TaskGroup() as self._tasks:
+                        if not self._limits.only:
+                            self._audit(observations)
+                        await search.explore(self._remaining(self._points(observations)), deadline)
+        except TimeoutError:
+            if not budget.expired():
+                raise
+            if not self.result.steps:
+                raise CheckError("the budget ran out during the runs without faults: raise --budget") from None
+            self.result.notes += [f"there was no time to confirm {doubt}" for doubt in sorted(self._unconfirmed)]
+            self.result.notes.append("the budget ran out: raise --budget, or continue with --resume and --json's file")
+        self._permissions |= self._search.permissions | (self._edits.permissions if self._edits else set())
+
+    def _add_edit_findings(self) -> None:
+        if self._edits:
+            known = {identity for finding in self.result.findings for identity in finding.identities}
+            for finding in self._edits.findings():
+                if not finding.is_among(frozenset(known)):
+                    self._search.add(finding)
+            counts = f"{self._edits.checked} of {len(self._plan.edits)} edits of the samples were checked one by one"
+            self.result.notes.append(counts + (f"; {self._edits.refused} were refused" if self._edits.refused else ""))
 
     # -- undisturbed runs --
 
@@ -66,6 +101,8 @@ class Explorer:
         self._display.status("running the steps once more, to learn what varies")
         observations.append(await self._observe(self._expectation.baseline.steps - 1))
         self._expectation = Expectation(observations)
+        for observation in observations:
+            observation.names = self._expectation.baseline.names
         self.result.steps = list(self._step_lines())
         writes = sum(len(step.writes) for step in observations[0].trace.steps)
         if not any(step.writes for observation in observations for step in observation.trace.steps[1:]):
@@ -86,8 +123,10 @@ class Explorer:
         for number, step in enumerate(self._plan.steps, 1):
             parts = []
             for change in step.changes:
-                if change.edit and change.target.kind != "Secret":
-                    parts.append(f"{change.target} ({change.edit['path']} = {change.edit['value']})")
+                if change.is_skipped:
+                    parts.append(f"{change.target} (skipped: no such edit is accepted)")
+                elif change.edit and change.target.kind != "Secret":
+                    parts.append(f"{change.target} ({change.edit})")
                 else:
                     parts.append(str(change.target))
             yield f"{number}. {step.name}: {', '.join(parts)}"
@@ -98,19 +137,53 @@ class Explorer:
         for finding in _audit.request_findings(observations[:2], self._plan.titles):
             self._search.add(finding)
         last = self._expectation.baseline.steps - 1
+        shortest = min(observations, key=lambda run: len(run.checkpoints))
+        if shortest.failure:
+            self.result.notes.append(f"the steps from {self._plan.titles[last + 1]} on cannot run: {shortest.failure}")
+        if all(map(_audit.never_healthy, observations)):
+            self._tasks.create_task(self._confirm_unhealthy(observations[0]))
+        if self._permission_check:
+            self._tasks.create_task(
+                self._permission_check.try_refusals(self._permissions, self._expectation, self._limits.timeout)
+            )
+        if self._plan.edits:
+            objects = observations[0].checkpoints[1].objects
+            is_healthy = {ref: ref in objects and not complaint(objects[ref].obj) for ref in observations[0].applied[1]}
+            self._edits = EditSearch(self._plan, self._pool, self._expectation, is_healthy, self._limits.timeout)
+            self._tasks.create_task(self._edits.explore())
         reported: set[object] = set()
         for step in range(1, last + 1):
             observation = observations[0]
             lingering = {*_audit.stuck_finalizers(observation.checkpoints[step]), *_audit.leftovers(observation, step)}
-            if step == last < len(self._plan.steps):
+            if step == last < len(self._plan.steps) and not shortest.failure:
                 self.result.notes.append(f"the steps after {self._plan.titles[step]} cannot run: its deletion is stuck")
-                self._add_lasting(min(observations, key=lambda run: len(run.checkpoints)), step)
+                self._add_lasting(shortest, step)
             elif lingering - reported:
                 self._tasks.create_task(self._confirm_lasting(step))
             reported |= lingering
 
+    async def _linger(self, step: int, doubt: str) -> Observation:
+        """Return a run that has waited after a step for the whole timeout. ``doubt`` says what it is to confirm."""
+        self._unconfirmed.add(doubt)
+        observation = await asyncio.shield(self._search.control(step, linger=True))
+        self._unconfirmed.discard(doubt)
+        return observation
+
+    async def _confirm_unhealthy(self, observation: Observation) -> None:
+        """Report the samples that never become healthy, and take that back if they only need more time."""
+        complaints = _audit.never_healthy(observation)
+        finding = _audit.health_finding(complaints, observation.output)
+        self.result.findings.append(finding)
+        step = next(number for number, applied in enumerate(observation.applied) if applied >= complaints.keys())
+        later = _audit.never_healthy(await asyncio.shield(self._search.control(step, linger=True)))
+        self.result.findings.remove(finding)
+        if lasting := {ref: text for ref, text in complaints.items() if ref in later}:
+            self._search.add(_audit.health_finding(lasting, observation.output))
+        else:
+            self.result.notes.append("the samples become healthy only after a step counts as done: raise --settle")
+
     async def _confirm_lasting(self, step: int) -> None:
-        observation = await self._search.control(step, linger=True)
+        observation = await self._linger(step, f"the objects that are left after {self._plan.titles[step]}")
         if step < len(observation.checkpoints):
             self._add_lasting(observation, step)
 
@@ -123,26 +196,12 @@ class Explorer:
         setup = self._plan.setup
         account = setup.account
         self.result.roles = _rbac.minimal_roles(self._permissions, account)
-        if account is None:
+        if account is None or self._permission_check is None:
             self.result.notes.append("to compare the used permissions with the granted ones, add the RBAC to --setup")
             return
-        missing: dict[str, set[str]] = defaultdict(set)
-        async with self._pool.testbed() as bed:
-            reviews = bed.observer.client.resource("authorization.k8s.io/v1", "subjectaccessreviews")
-
-            async def is_allowed(needed: Permission) -> bool:
-                subject = {"user": account.user, "groups": [*account.groups, "system:authenticated"]}
-                review = await reviews.create({"spec": {**subject, "resourceAttributes": needed.attributes()}})
-                return bool(review["status"]["allowed"])
-
-            for unnamed in sorted({needed._replace(name="") for needed in self._permissions}):
-                named = [needed for needed in self._permissions if needed._replace(name="") == unnamed]
-                if not await is_allowed(unnamed) and not all([await is_allowed(needed) for needed in named]):
-                    missing[str(unnamed)].add(unnamed.namespace or "the whole cluster")
-        if missing:
-            details = [f"{permission} in {', '.join(sorted(places))}" for permission, places in missing.items()]
-            explanation = f"The setup's roles do not allow {account.user} these requests, which the operator made."
-            self._search.add(Finding("rbac-missing", "The operator lacks permissions", explanation, details))
+        await self._permission_check.review(self._permissions)
+        for finding in self._permission_check.findings():
+            self._search.add(finding)
         unused = _rbac.unused(setup.objects, account, self._permissions)
         self.result.unused = list(map(str, unused))
         if unused:
@@ -167,11 +226,38 @@ class Explorer:
             events = common_actions([trace.events for trace in traces], baseline.names, self._plan.namespace)
             applied_next = self._applied_in(step + 1) if step + 1 < baseline.steps else set()
             deleted = {ref.kind for ref in observations[0].deleted[step]}
-            steps.append(StepActions(writes, events, frozenset(deleted & applied_next)))
+            steps.append(StepActions(writes, events, frozenset(deleted & applied_next), self._repeated_by(step)))
         accepts_stale = any(observation.trace.accepts_stale for observation in observations)
         if not accepts_stale:
             self.result.notes.append("no old view can reach this operator: it never reads with resourceVersion=0")
-        return self._schedule(all_points(steps, stale=accepts_stale))
+        points = all_points(steps, stale=accepts_stale)
+        distinct = merged(points, steps)
+        if left_out := len({*map(without_code, points)} - {*map(without_code, distinct)}):
+            self.result.notes.append(f"{left_out} further fault points are equivalent to these, and are not counted")
+        return self._schedule(distinct)
+
+    def _remaining(self, points: list[Point]) -> list[Point]:
+        """Enter the points into the result, and return those that no earlier check has explored."""
+        self.result.points = dict.fromkeys(points, "not run")
+        earlier = self._limits.earlier
+        if earlier is None:
+            return points
+        if obstacle := earlier.obstacle(self.result.steps):
+            self.result.notes.append(f"the earlier check is not continued: {obstacle}")
+            return points
+        done, rest = earlier.split(points)
+        self.result.points |= done
+        self.result.resumed = self.result.explored
+        return rest
+
+    def _repeated_by(self, step: int) -> int | None:
+        """Return the earlier step that this one repeats: the creation of the samples, or the same edit."""
+        changes = [[], *(step.changes for step in self._plan.steps)]
+        follows_deletion = step > 2 and all(change.verb == "delete" for change in changes[step - 1])
+        if follows_deletion and all(change in changes[1] for change in changes[step]):
+            return 1
+        edits = [[(change.target, change.edit) for change in each if change.edit] for each in changes]
+        return edits.index(edits[step]) if edits[step] and edits[step] in edits[:step] else None
 
     def _schedule(self, points: list[Point]) -> list[Point]:
         return schedule(points, self._limits.seed)

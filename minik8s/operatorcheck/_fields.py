@@ -1,6 +1,7 @@
 """Flattens an API object to ``path -> value``, without what differs between any two runs whatever the operator does."""
 
 import re
+from base64 import b64decode
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any
@@ -16,6 +17,11 @@ _VOLATILE_KEYS = frozenset((
     "deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation",
     "endpoints.kubernetes.io/last-change-trigger-time", "control-plane.alpha.kubernetes.io/leader",
 ))  # fmt: skip
+#: Where frameworks and client libraries record their own progress: kopf's, and the copies of what was last applied.
+_BOOKKEEPING = re.compile(
+    r"status\.kopf\.|metadata\.annotations\."
+    r"(kopf\.zalando\.org/|.*/(kopf-managed|touch-dummy|last-handled-configuration|last-applied(-configuration)?)$)"
+)
 #: Paths of built-in kinds that record how the cluster's own components got there.
 _HISTORY = {
     "Node": re.compile(r"status\."),
@@ -36,6 +42,8 @@ _MASKS = {
     "pem": r"(?:-----BEGIN |LS0tLS1CRUdJTi)(?s:.*)",
 }
 _MASK = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern in _MASKS.items()))
+#: Values that may be equal by chance: short ones, numbers, times, nodes and addresses.
+_COMMONPLACE = re.compile(rf"^.{{0,7}}$|^[\d.:]+$|\d\d:\d\d:\d\d|{_MASKS['node']}|{_MASKS['address']}")
 #: A list whose items all have a distinct value for one of these keys is compared by that key, in any order.
 _ITEM_KEYS = ("name", "type", "key")
 
@@ -50,11 +58,27 @@ def flatten(obj: Object) -> dict[str, str]:
     """Return each scalar as JSON, by a path such as ``spec.containers[name=web].image``. Empty containers count as
     absent, and a list of strings in ``finalizers`` as a set.
     """
+    return {
+        path: orjson.dumps(masked(value) if isinstance(value, str) else value).decode() for path, value in _scalars(obj)
+    }
+
+
+def tokens(obj: Object) -> dict[str, str]:
+    """Return the unmasked strings that two fields would not share by chance, by path. A Secret's are decoded."""
+    strings = {path: value for path, value in _scalars(obj) if isinstance(value, str)}
+    if obj.get("kind") == "Secret":
+        strings |= {path: b64decode(text).decode("latin-1") for path, text in strings.items() if path[:5] == "data."}
+    return {path: text for path, text in strings.items() if not _COMMONPLACE.search(text)}
+
+
+def _scalars(obj: Object) -> Iterator[tuple[str, Any]]:
     history = _HISTORY.get(obj.get("kind", ""))
-    return {path: value for path, value in _walk(obj, "") if not (history and history.match(path))}
+    for path, value in _walk(obj, ""):
+        if not (history and history.match(path)) and not _BOOKKEEPING.match(path):
+            yield path, value
 
 
-def _walk(value: Any, path: str) -> Iterator[tuple[str, str]]:
+def _walk(value: Any, path: str) -> Iterator[tuple[str, Any]]:
     if isinstance(value, dict):
         for key, item in value.items():
             if key not in _VOLATILE_KEYS:
@@ -63,7 +87,7 @@ def _walk(value: Any, path: str) -> Iterator[tuple[str, str]]:
         for label, item in zip(_labels(value, path), value, strict=True):
             yield from _walk(item, f"{path}[{label}]")
     elif value is not None:
-        yield path, orjson.dumps(masked(value) if isinstance(value, str) else value).decode()
+        yield path, value
 
 
 def _labels(items: list[Any], path: str) -> list[str]:

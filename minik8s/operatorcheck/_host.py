@@ -22,7 +22,7 @@ from minik8s.operatorcheck._checkpoint import Ref, Version
 from minik8s.operatorcheck._process import OperatorProcess
 from minik8s.operatorcheck._run import Observer
 from minik8s.operatorcheck._sandbox import IsolationUnavailable, Root, Sandbox
-from minik8s.operatorcheck._setup import Mount, Setup, client_configs
+from minik8s.operatorcheck._setup import Mount, Setup, client_configs, expanded
 
 _TMP = Path("/tmp")
 _CERTIFICATES = _TMP / "k8s-webhook-server/serving-certs"
@@ -46,10 +46,14 @@ class PortTaken(CheckError):
 class Host:
     """The surroundings of the operator's process on one cluster. The constructor blocks; ``close`` must follow it.
 
-    ``isolation_problem`` says why the operator shares this machine's files and network, if it has to.
+    ``isolation_problem`` says why the operator shares this machine's files and network, if it has to. ``in_cluster``
+    also gives it a Pod's way to the API server. Raises CheckError if that is impossible.
     """
 
-    def __init__(self, setup: Setup, command: Sequence[str], folder: Path, *, own_network: bool) -> None:
+    def __init__(
+        self, setup: Setup, command: Sequence[str], folder: Path, *, own_network: bool, in_cluster: bool = False
+    ) -> None:
+        self._in_cluster = in_cluster
         self._setup = setup
         self._command = command
         self._folder = folder
@@ -58,6 +62,8 @@ class Host:
         try:
             self._sandbox = Sandbox(control.environment(), self._root, own_network=own_network)
         except IsolationUnavailable as error:
+            if in_cluster:
+                raise CheckError(f"--in-cluster needs a root directory for the operator: {error}") from None
             self.isolation_problem = str(error)
             self._root = None
             self._sandbox = Sandbox(control.environment())
@@ -76,6 +82,9 @@ class Host:
         self._mounts = self._setup.mounts()
         self._write(_SERVICE_ACCOUNT / "namespace", self._setup.operator_namespace.encode())
         self._write(_SERVICE_ACCOUNT / "token", None)  # of the Pod in which a CI job runs
+        if self._in_cluster:
+            self._write(_SERVICE_ACCOUNT / "token", observer.proxy.issue_token(*self._subject()).encode())
+            self._write(_SERVICE_ACCOUNT / "ca.crt", observer.proxy.authority.read_bytes())
         if not any(mount.source and mount.path == _CERTIFICATES for mount in self._mounts):
             for name, content in certificate.items():
                 self._write(_CERTIFICATES / name, content)
@@ -110,14 +119,17 @@ class Host:
 
     # -- credentials and variables --
 
-    def _issue_credentials(self) -> dict[str, str]:
-        """Return the kubeconfig's user: the service account by name, but allowed everything, so that a missing rule is
-        reported instead of stopping the run.
+    def _subject(self) -> tuple[str, tuple[str, ...]]:
+        """Return the operator's user and groups: the service account by name, but allowed everything, so that a missing
+        rule is reported instead of stopping the run.
         """
         account = self._setup.account
-        groups = ("system:masters", *(account.groups if account else ()))
+        return account.user[:64] if account else "operator", ("system:masters", *(account.groups if account else ()))
+
+    def _issue_credentials(self) -> dict[str, str]:
+        """Return the kubeconfig's user."""
         pki = self._observer.proxy.pki
-        pki.ensure(Request("operator", account.user[:64] if account else "operator", groups, client=True))
+        pki.ensure(Request("operator", *self._subject(), client=True))
         files = {"client-certificate-data": pki.certificate("operator"), "client-key-data": pki.key("operator")}
         return {key: b64encode(path.read_bytes()).decode() for key, path in files.items()}
 
@@ -146,7 +158,12 @@ class Host:
             "NO_PROXY": direct,
             "no_proxy": direct,
         }
-        return self._command, {name: value for name, value in variables.items() if name not in _NOT_INHERITED}
+        variables = {name: value for name, value in variables.items() if name not in _NOT_INHERITED}
+        if self._in_cluster:
+            variables |= {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(urlsplit(url).port)}
+        takes_arguments = self._root and self._setup.takes_arguments(self._command)
+        arguments = [expanded(word, variables) for word in self._setup.arguments] if takes_arguments else []
+        return [*self._command, *arguments], variables
 
     # -- volumes --
 

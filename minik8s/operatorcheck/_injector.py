@@ -45,6 +45,8 @@ class Trace:
 
     - ``created``: the objects that it created, with the step of the first time.
     - ``no_ops``: its successful writes that changed nothing.
+    - ``rejected``: the verbs and kinds of its writes that the API server found invalid.
+    - ``refused``: the permissions for which the injector answered 403.
     - ``accepts_stale``: whether it made a read that an API server may answer from an old cache.
     """
 
@@ -53,6 +55,8 @@ class Trace:
     created: dict[Ref, int] = field(default_factory=dict)
     no_ops: Counter[Occurrence] = field(default_factory=Counter)
     permissions: set[Permission] = field(default_factory=set)
+    rejected: set[tuple[str, str]] = field(default_factory=set)
+    refused: set[Permission] = field(default_factory=set)
     leases: set[tuple[str, str]] = field(default_factory=set)
     accepts_stale: bool = False
 
@@ -70,7 +74,8 @@ class Injector:
     are fault points to those of one user or User-Agent.
 
     ``has_injected`` says whether the fault was injected. A watch that it holds back goes on when ``released`` is set.
-    ``requests`` lists the requests since it was last cleared, and ``watches`` counts the open watches.
+    ``requests`` lists the requests since it was last cleared, and ``watches`` counts the open watches. Requests
+    that need one of the ``forbidden`` permissions get a 403.
     """
 
     def __init__(
@@ -83,9 +88,7 @@ class Injector:
         client: str = "",
     ) -> None:
         self.trace = Trace()
-        self.has_injected = False
-        self.released = asyncio.Event()
-        self.view_revision = 0
+        self.forbidden: frozenset[Permission] = frozenset()
         self.is_stale = False
         self.is_connected = False
         self.in_flight = 0
@@ -95,13 +98,20 @@ class Injector:
         self._recorder = recorder
         self._kinds = kinds
         self._names, self._namespace = numbering
-        self._point = point
         self._hooks = hooks
         self._client = client
         self._highest_revision = 0
         self._repeats: Counter[tuple[str, str]] = Counter()
         self._events: set[tuple[str, str, int]] = set()
+        self.arm(point)
         self.begin_step()
+
+    def arm(self, point: Point | None) -> None:
+        """Inject this point's fault when its time comes. The fault before it must be over."""
+        self._point = point
+        self.has_injected = False
+        self.released = asyncio.Event()
+        self.view_revision = 0
 
     def begin_step(self) -> None:
         self.trace.steps.append(StepTrace())
@@ -138,6 +148,10 @@ class Injector:
 
     async def _reply(self, call: Call, forward: Forward) -> Reply:
         """Forward a request, unless the fault changes its answer."""
+        needed = next(permissions(call, 0), None) if self.forbidden else None
+        if needed and needed._replace(name="") in self.forbidden:
+            self.trace.refused.add(needed._replace(name=""))
+            return Reply.failure(403, "Forbidden", f"{call.plural} is forbidden: the operator may not {needed}")
         if call.is_bookkeeping or call.header("upgrade"):
             return await forward(call)
         occurrence = self._occurrence(call)
@@ -181,6 +195,8 @@ class Injector:
             return self._fail(ERROR_CODES[fault])
         before = self.revision
         reply = await forward(call)
+        if reply.status in (400, 422):
+            self.trace.rejected.add((call.verb, occurrence.ref.kind))
         if reply.status >= 300 or not self._record_write(call, occurrence, reply, before):
             return reply
         self.trace.steps[-1].writes.append(occurrence)
@@ -222,6 +238,8 @@ class Injector:
         self.watches[key] += 1
         self.awaited.discard(key)
         from_old_view = self.is_stale and call.query.get("resourceVersion") in ("0", str(self.view_revision))
+        view_revision = self.view_revision
+        caught_up = self.released
         # A watch may begin with the objects that exist, which are no changes.
         start = call.query.get("resourceVersion", "")
         known = int(start) if start.isdecimal() and int(start) and not call.flag("sendInitialEvents") else self.revision
@@ -233,8 +251,8 @@ class Injector:
                     for line in lines:
                         event = orjson.loads(line)
                         revision = _revision(event["object"].get("metadata") or {})
-                        if from_old_view and revision > self.view_revision:
-                            await self.released.wait()
+                        if from_old_view and revision > view_revision:
+                            await caught_up.wait()
                         if revision > known and self._hides(call, event, revision):
                             await self.released.wait()
                             self.awaited.add(key)

@@ -1,15 +1,16 @@
 """The faults to try, derived from what the operator wrote and saw in undisturbed runs."""
 
 import re
-from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
 from random import Random
-from typing import Literal, NamedTuple, cast
+from typing import Literal, NamedTuple, TypeVar, cast
 
 from minik8s.operatorcheck._baseline import Names
 from minik8s.operatorcheck._checkpoint import Ref
 
+_T = TypeVar("_T")
 Fault = Literal["crash", "lost-reply", "error-500", "error-503", "stale", "unseen", "unseen-until-next"]
 ERROR_CODES = {"error-500": 500, "error-503": 503}
 #: Fault -> the class under which reports count it.
@@ -92,6 +93,11 @@ class Point(NamedTuple):
         steps = f"{self.step}-{self.restart}" if self.restart else str(self.step)
         return ":".join([self.fault, steps, *map(str, self.action or ())])
 
+    @property
+    def last_step(self) -> int:
+        """The step after which the fault is over."""
+        return self.step + 1 if self.fault == "unseen-until-next" else max(self.step, self.restart)
+
     @classmethod
     def parse(cls, text: str) -> "Point":
         """Return the point with this ``id``. Raises ValueError."""
@@ -139,11 +145,15 @@ def common_actions(runs: Sequence[Sequence[Occurrence]], names: Names, namespace
 
 
 class StepActions(NamedTuple):
-    """The common actions of one step. ``recreated`` names the kinds that it deletes and the next step applies again."""
+    """The common actions of one step. ``recreated`` names the kinds that it deletes and the next step applies again.
+
+    ``repeats`` is the number of an earlier step in which the user does the same, if there is one.
+    """
 
     writes: list[Action]
     events: list[Action]
     recreated: frozenset[str] = frozenset()
+    repeats: int | None = None
 
 
 #: A hot loop makes endless writes and events. Those after this many alike are no fault points.
@@ -173,28 +183,92 @@ def _points_of(number: int, step: StepActions) -> Iterator[Point]:
 def _stale_points(steps: Sequence[StepActions]) -> Iterator[Point]:
     """An old view does harm if it makes the operator repeat a decision, above all a deletion, that no longer holds."""
     last = len(steps) - 1
+    recreations = [number + 1 for number, step in enumerate(steps) if step.recreated]
     for number in range(1, last):
         writes = steps[number].writes
         views = [write for write in writes if write is writes[0] or write.verb.startswith("delete")]
-        for restart in sorted({number + 1, last}):
+        later = next((recreation for recreation in recreations if recreation > number), last)
+        for restart in sorted({number + 1, later}):
             yield from (Point("stale", number, view, restart) for view in [*views, None])
+
+
+def merged(points: Sequence[Point], steps: Sequence[StepActions]) -> list[Point]:
+    """Return the points without those that another one stands for.
+
+    - Of writes that differ only in a number, as in ``web-0`` to ``web-5``, the first and the last stay. So do the first
+      and the last status write to an object. Other repeated writes each have their own purpose.
+    - A silent watch also hides the later events of its kind, so of those only the first of each type stays.
+    - A step that repeats an earlier one adds only the writes and events that are new.
+    """
+    series = defaultdict(list)
+    for point in points:
+        if not _is_repetition(point, steps):
+            series[_series(point)].append(point)
+    kept = {alike[0] for alike in series.values()}
+    kept |= {alike[-1] for alike in series.values() if CLASSES[alike[-1].fault] != "unseen"}
+    return [point for point in points if point in kept]
+
+
+def _is_repetition(point: Point, steps: Sequence[StepActions]) -> bool:
+    earlier = steps[point.step].repeats
+    if earlier is None or point.fault == "stale":
+        return False
+    return point.action in steps[earlier].writes or point.action in steps[earlier].events
+
+
+def _series(point: Point) -> Hashable:
+    action = point.action
+    if action is None:
+        return point
+    if CLASSES[point.fault] == "unseen":
+        return point._replace(action=Action(action.verb, action.kind, ""))
+    occurrence = 0 if action.kind.endswith("/status") else action.occurrence
+    return point._replace(action=action._replace(name=re.sub(r"\b\d+\b", "", action.name), occurrence=occurrence))
+
+
+def without_code(point: Point) -> Point:
+    """Return the same point for a write that fails with 500 and with 503."""
+    return point._replace(fault="error-500") if point.fault in ERROR_CODES else point
+
+
+def next_chain(queue: Sequence[Point], wrong: Collection[Point]) -> list[Point]:
+    """Return the points for the next run, in the order of their steps: the first of the queue, and all that fit in.
+
+    A run that has recovered from one fault is in the state from which the next step starts, so it can take another
+    one there, and no step is replayed for nothing. Points that resemble a ``wrong`` one would likely show the same
+    bug, and wait until no others are left.
+    """
+    known = set(map(_target, wrong))
+    novel = [point for point in queue if _target(point) not in known]
+    chain = []
+    taken: set[int] = set()
+    for point in novel or queue:
+        span = range(point.step, point.last_step + 1)
+        if taken.isdisjoint(span):
+            chain.append(point)
+            taken.update(span)
+    return sorted(chain, key=lambda point: point.step)
+
+
+def _target(point: Point) -> Hashable:
+    return point.fault == "stale", point.action[:2] if point.action else point.step
 
 
 def schedule(points: Sequence[Point], seed: int) -> list[Point]:
     """Return the points in the order to try them, so that a short budget covers the most different ones.
 
-    The classes of faults take turns. Within a class, each verb and kind comes once before any comes twice. The
-    operator's start, which is mostly library code, comes last. The seed decides the rest, and whether a write fails
-    with 500 or with 503.
+    The classes of faults take turns. Within a class, each verb and kind comes once before any comes twice, and what
+    creates or deletes before what only reports. The operator's start, which is mostly library code, comes last. The
+    seed decides the rest, and whether a write fails with 500 or with 503.
     """
     random = Random(seed)
     by_place = {(_likeness(point), point[1:]): point for point in _shuffled(points, random)}
     first_step = {point.action: point.step for point in sorted(points, key=lambda point: -point.step)}
     ordered = _shuffled(list(by_place.values()), random)
-    ordered.sort(key=lambda point: (_hides_no_deletion(point), point.step > first_step[point.action]))
-    ordered = _in_turns(ordered, lambda point: (_likeness(point), point.step))
-    ordered = _in_turns(ordered, lambda point: (_likeness(point), point.step == 0))
-    ordered = _in_turns(ordered, lambda point: (CLASSES[point.fault], point.step == 0))
+    ordered.sort(key=lambda point: (_mildness(point), point.step > first_step[point.action]))
+    ordered = in_turns(ordered, lambda point: (_likeness(point), point.step))
+    ordered = in_turns(ordered, lambda point: (_likeness(point), point.step == 0))
+    ordered = in_turns(ordered, lambda point: (CLASSES[point.fault], point.step == 0))
     return sorted(ordered, key=lambda point: point.step == 0)
 
 
@@ -202,8 +276,11 @@ def _shuffled(points: Sequence[Point], random: Random) -> list[Point]:
     return random.sample(points, len(points))
 
 
-def _hides_no_deletion(point: Point) -> bool:
-    return point.action is not None and point.action.verb in ("ADDED", "MODIFIED")
+def _mildness(point: Point) -> int:
+    """Rank a point by the harm that it is likely to do. Lower is worse."""
+    if point.action is None or point.action.verb in ("create", "delete", "deletecollection", "DELETED"):
+        return 0
+    return 2 if point.action.kind.endswith("/status") or point.action.verb in ("ADDED", "MODIFIED") else 1
 
 
 def _likeness(point: Point) -> Hashable:
@@ -211,11 +288,11 @@ def _likeness(point: Point) -> Hashable:
     return "error" if point.fault in ERROR_CODES else point.fault, point.action and point.action[:2]
 
 
-def _in_turns(points: list[Point], key: Callable[[Point], Hashable]) -> list[Point]:
-    """Reorder the points so that the first with each key comes before any second one, and so on."""
+def in_turns(items: Sequence[_T], key: Callable[[_T], Hashable]) -> list[_T]:
+    """Reorder the items so that the first with each key comes before any second one, and so on."""
     counts: Counter[Hashable] = Counter()
-    turn = {}
-    for point in points:
-        counts[key(point)] += 1
-        turn[point] = counts[key(point)]
-    return sorted(points, key=turn.__getitem__)
+    turns = []
+    for item in items:
+        counts[key(item)] += 1
+        turns.append(counts[key(item)])
+    return [item for _, item in sorted(zip(turns, items, strict=True), key=lambda pair: pair[0])]

@@ -1,11 +1,13 @@
 """The HTTPS proxy between the operator and the API server. A handler sees each request, and may answer it itself.
 
 The proxy grants nothing: it forwards a bearer token as it is, and for a client certificate of the cluster's CA it
-presents one with the same subject. It asks for JSON and no compression, so that the handler can read the replies.
+presents one with the same subject, as it does for a token of its own. It asks for JSON and no compression, so that
+the handler can read the replies.
 """
 
 import asyncio
 import contextlib
+import secrets
 import socket
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
@@ -37,6 +39,7 @@ class Proxy:
         self.authority = authority.certificate("ca")
         self._port = spec.port("apiserver-0")
         self._upstreams: dict[tuple[str, ...], _Upstream] = {}
+        self._tokens: dict[str, tuple[str, ...]] = {}
         self._listener: socket.socket | None = None
         self._server: asyncio.Server | None = None
         self._connections: set[asyncio.Task[None]] = set()
@@ -45,6 +48,12 @@ class Proxy:
         self._tls.load_cert_chain(self.pki.certificate("proxy"), self.pki.key("proxy"))
         self._tls.load_verify_locations(self.authority)
         self._tls.verify_mode = ssl.CERT_OPTIONAL
+
+    def issue_token(self, user: str, groups: tuple[str, ...]) -> str:
+        """Return a bearer token that only this proxy knows, and takes for a certificate with this subject."""
+        token = secrets.token_urlsafe()
+        self._tokens[f"Bearer {token}"] = (user, *groups)
+        return token
 
     async def open(self, listener: socket.socket, handler: Handler) -> None:
         """Serve on a bound socket until ``disconnect``. One that is bound to all addresses serves only this machine."""
@@ -81,9 +90,12 @@ class Proxy:
         """Serve one connection of the operator until either side closes it."""
         try:
             subject = _subject(writer.get_extra_info("peercert"))
-            upstream = self._upstream(subject)
             while True:
                 call = await _read_call(reader, writer, subject[0] if subject else "")
+                token_subject = self._tokens.get(call.header("authorization"))
+                if token_subject:
+                    call.headers = [pair for pair in call.headers if pair[0] != "authorization"]
+                upstream = self._upstream(token_subject or subject)
                 if call.header("upgrade"):
                     await upstream.tunnel(call, handler, reader, writer)
                     return

@@ -36,7 +36,10 @@ _CLASS_TITLES = {
 @dataclass
 class Finding:
     """A bug, or with ``is_warning`` something that may be meant. ``only`` is the id of the point that shows it, and
-    ``also`` those of others that ended the same way.
+    ``also`` those of others with the same cause.
+
+    ``identities`` name its harms, and are the same in every check. It is accepted if all of them are, or one of its
+    ``aliases``: which of those a check sees depends on the points that it gets to.
     """
 
     category: str
@@ -47,11 +50,20 @@ class Finding:
     only: str = UNDISTURBED
     also: list[str] = field(default_factory=list)
     output: str = ""
+    identities: list[str] = field(default_factory=list)
+    aliases: frozenset[str] = frozenset()
+
+    def is_among(self, accepted: frozenset[str]) -> bool:
+        return bool(self.aliases & accepted) or (bool(self.identities) and accepted.issuperset(self.identities))
 
 
 @dataclass
 class Result:
-    """``remarks`` explain the status of some points. ``unused`` is None if no granted permissions are known."""
+    """``remarks`` explain the status of some points. ``unused`` is None if no granted permissions are known.
+
+    ``accepted`` has the identities of findings that do not fail the check. ``resumed`` counts the points that an
+    earlier check explored.
+    """
 
     seed: int
     steps: list[str] = field(default_factory=list)
@@ -63,10 +75,21 @@ class Result:
     unused: list[str] | None = None
     seconds: float = 0.0
     is_interrupted: bool = False
+    accepted: frozenset[str] = frozenset()
+    resumed: int = 0
 
     @property
     def bugs(self) -> list[Finding]:
-        return [finding for finding in self.findings if not finding.is_warning]
+        return [finding for finding in self.findings if self.severity(finding) == "error"]
+
+    @property
+    def accepted_bugs(self) -> list[Finding]:
+        return [finding for finding in self.findings if self.severity(finding) == "accepted"]
+
+    def severity(self, finding: Finding) -> Literal["error", "accepted", "warning"]:
+        if finding.is_warning:
+            return "warning"
+        return "accepted" if finding.is_among(self.accepted) else "error"
 
     @property
     def warnings(self) -> list[Finding]:
@@ -78,11 +101,14 @@ class Result:
 
     def summary(self) -> str:
         counts = [_counted(len(self.bugs), "finding"), _counted(len(self.warnings), "warning")]
+        if self.accepted_bugs:
+            counts.append(f"{len(self.accepted_bugs)} accepted")
         if suspects := sum(status == "suspect" for status in self.points.values()):
             counts.append(_counted(suspects, "unconfirmed suspect"))
-        text = (
-            f"{', '.join(counts)}; {self.explored} of {len(self.points)} fault points explored in {self.seconds:.0f} s"
-        )
+        share = f" ({100 * self.explored // len(self.points)}%)" if self.points else ""
+        text = f"{', '.join(counts)}; {self.explored} of {len(self.points)} fault points{share} explored"
+        text += f", {self.resumed} of them earlier," if self.resumed else ""
+        text += f" in {self.seconds:.0f} s"
         return f"{text} (interrupted)" if self.is_interrupted else text
 
 
@@ -95,6 +121,8 @@ def as_text(result: Result, repeat: Repeat) -> str:
     sections = [["Steps:", *(f"  {step}" for step in result.steps)]] if result.steps else []
     if result.roles:
         sections.append(list(_role_lines(result)))
+    if result.accepted_bugs:
+        sections.append(["Accepted:", *(f"  [{each.category}] {each.summary}" for each in result.accepted_bugs)])
     for label, findings in (("Warning", result.warnings), ("Finding", result.bugs)):
         for number, finding in enumerate(findings, 1):
             body = _finding_lines(finding, repeat, _DETAILS_SHOWN)
@@ -120,6 +148,9 @@ def _finding_lines(finding: Finding, repeat: Repeat, max_details: int) -> Iterat
     if finding.also:
         more = f" and {len(finding.also) - 3} more" if len(finding.also) > 3 else ""
         yield f"The same appeared at {', '.join(finding.also[:3])}{more}."
+    if finding.identities and not finding.is_warning:
+        yield "To accept it, add to the file of --accept:"
+        yield from (f"    {identity}" for identity in finding.identities)
     yield f"To repeat: {repeat(finding.only)}"
 
 
@@ -146,7 +177,8 @@ def as_json(result: Result, repeat: Repeat) -> bytes:
     findings = [
         {
             "category": finding.category,
-            "severity": "warning" if finding.is_warning else "error",
+            "severity": result.severity(finding),
+            "identities": finding.identities,
             "summary": finding.summary,
             "explanation": finding.explanation,
             "details": finding.details,
@@ -155,7 +187,7 @@ def as_json(result: Result, repeat: Repeat) -> bytes:
             "repeat": repeat(finding.only),
             "operatorOutput": finding.output,
         }
-        for finding in [*result.bugs, *result.warnings]
+        for finding in [*result.bugs, *result.accepted_bugs, *result.warnings]
     ]
     points = [
         {"id": point.id, "fault": CLASSES[point.fault], "status": status, "remark": result.remarks.get(point, "")}
@@ -176,14 +208,15 @@ def as_json(result: Result, repeat: Repeat) -> bytes:
 
 
 def as_junit(result: Result, repeat: Repeat) -> bytes:
-    """Return a test case for each point and each finding of the undisturbed runs. A warning passes, with output."""
+    """Return a test case for each point and each finding of the undisturbed runs. Only a new bug fails."""
     suite = ElementTree.Element("testsuite", name="mk8s operator check", time=f"{result.seconds:.1f}", errors="0")
 
     def add(group: str, name: str, finding: Finding | None) -> ElementTree.Element:
         case = ElementTree.SubElement(suite, "testcase", classname=group, name=printable(name))
         if finding:
-            attributes = {} if finding.is_warning else {"message": printable(finding.summary), "type": finding.category}
-            element = ElementTree.SubElement(case, "system-out" if finding.is_warning else "failure", attributes)
+            fails = result.severity(finding) == "error"
+            attributes = {"message": printable(finding.summary), "type": finding.category} if fails else {}
+            element = ElementTree.SubElement(case, "failure" if fails else "system-out", attributes)
             element.text = "\n".join(map(printable, _finding_lines(finding, repeat, len(finding.details))))
         return case
 

@@ -41,6 +41,7 @@ _START_TIMEOUT = 120.0
 _POD_TIMEOUT = 15.0
 _STEP_TIMEOUT = 120.0
 _OUTPUT_SHOWN = 2000
+_IN_CLUSTER = re.compile(r"(?i)in-?cluster|KUBERNETES_SERVICE_HOST|serviceaccount/(token|ca\.crt)")
 _GO_PANIC = re.compile(r"(?i)panic\b.{0,200}?((?:runtime error|interface conversion): [^\"\n]+)")
 
 
@@ -219,7 +220,9 @@ class Run:
                     )
 
     def _failure(self, reason: str) -> OperatorFailed:
-        return OperatorFailed(f"{reason}\nIts output ends with:\n{self.output[-_OUTPUT_SHOWN:].rstrip()}")
+        output = self.output[-_OUTPUT_SHOWN:].rstrip()
+        hint = "\nIf a command insists on a Pod's settings, pass --in-cluster." if _IN_CLUSTER.search(output) else ""
+        return OperatorFailed(f"{reason}\nIts output ends with:\n{output}{hint}")
 
     def check_running(self) -> None:
         """Raise OperatorFailed if the operator has been given up."""

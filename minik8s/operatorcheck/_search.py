@@ -1,38 +1,41 @@
 """Runs fault points side by side, and decides which wrong runs are findings.
 
 A run that ends wrong is only a suspect. It becomes a finding if the state stays wrong for the whole timeout, if an
-undisturbed run that gets as much time does not end the same way, and if the fault does the same harm again.
+undisturbed run that gets as much time does not end the same way, and if a fault does the same harm again.
 """
 
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 
 from minik8s.operatorcheck._audit import Observation
 from minik8s.operatorcheck._baseline import Difference
-from minik8s.operatorcheck._points import CLASSES, Point
+from minik8s.operatorcheck._earlier import EarlierReport
+from minik8s.operatorcheck._harm import Severity, Symptom, WrongRun, by_cause, worst_first
+from minik8s.operatorcheck._points import CLASSES, Point, next_chain
 from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding, Result, Status
 from minik8s.operatorcheck._testbed import Plan, Pool
 from minik8s.operatorcheck._trial import Expectation, Outcome, Patience, Trial
 
 #: Runs that only wait for a recovery use no CPU, so this many may go on besides the jobs, with their controls.
-WAITING_RUNS = 8
-_WAITING_SUSPECTS = 5
-#: How often a point is tried if a run takes another course, and to repeat its harm.
+WAITING_RUNS = 10
+#: A suspect is waited for only while fewer than this many others are, which keeps places free for worse ones.
+_WAITING_SUSPECTS = {Severity.LOSS: 6, Severity.WRONG: 5, Severity.STATUS: 3, Severity.COSMETIC: 1}
+#: How often a fault is repeated to see its harm again, which may take a race.
+_REPETITIONS = {Severity.LOSS: 6, Severity.WRONG: 4, Severity.STATUS: 2, Severity.COSMETIC: 1}
+#: How often a point is tried if its run takes another course before the fault.
 _ATTEMPTS = 3
-
-#: What makes two wrong runs the same finding: their differences, without the values.
-_Signature = frozenset[tuple[str, str, str]]
 
 
 @dataclass(frozen=True)
 class Limits:
-    """No point starts after ``budget`` seconds, and a wrong state is final after ``timeout`` seconds of quiet.
+    """The check ends within ``budget`` seconds, and a wrong state is final after ``timeout`` seconds of quiet.
 
     ``only`` replaces the points that would be derived, and has no budget. An empty one checks without faults.
+    ``earlier`` is the report to continue, and ``accepted`` has the identities of findings that do not fail the check.
     """
 
     jobs: int
@@ -40,6 +43,8 @@ class Limits:
     timeout: float
     seed: int = 0
     only: tuple[Point, ...] | None = None
+    earlier: EarlierReport | None = None
+    accepted: frozenset[str] = frozenset()
 
 
 @dataclass
@@ -83,29 +88,33 @@ class Search:
         self._display = display
         self._jobs = asyncio.Semaphore(limits.jobs)
         self._controls: dict[tuple[int, bool], asyncio.Task[Observation]] = {}
-        self._findings: dict[_Signature, Finding] = {}
-        #: The suspects that are being waited for or confirmed, and the signatures of those that then recovered.
-        self._pending: dict[Point, _Signature] = {}
-        self._recovered: set[_Signature] = set()
-        self._verdict = asyncio.Condition()
-        self._deadline = 0.0
+        self._queue: list[Point] = []
+        self._under_way = 0
+        self._attempts: Counter[Point] = Counter()
+        #: The suspects that are being waited for or confirmed, and the symptoms of those that then recovered.
+        self._pending: dict[Point, Symptom] = {}
+        self._recovered: set[Symptom] = set()
+        self._unrepeated: list[WrongRun] = []
+        self._wrong: list[WrongRun] = []
+        self._findings: list[Finding] = []
+        self._progress = asyncio.Condition()
+        self._deadline = float("inf")
 
     async def explore(self, points: list[Point], deadline: float) -> None:
-        """Start the points in order until the monotonic ``deadline``, but at least one of each class. Then wait for the
-        verdicts of those under way.
-        """
-        self._result.points = dict.fromkeys(points, "not run")
-        self._deadline = deadline if self._limits.only is None else float("inf")
+        """Give each point its status. The caller cancels this at the monotonic ``deadline``."""
+        self._queue = list(points)
+        self._deadline = deadline
         async with asyncio.TaskGroup() as tasks:
-            for number, point in enumerate(points):
+            while True:
+                async with self._progress:
+                    await self._progress.wait_for(lambda: self._queue or not self._under_way)
+                if not self._queue:
+                    return
                 job = _Job(self._jobs)
                 await job.acquire()
-                if self._is_late() and number >= len(set(CLASSES.values())):
-                    job.release()
-                    self._result.notes.append("the budget ran out: raise --budget, or try another --seed")
-                    break
                 self._show_progress()
-                tasks.create_task(self._try(point, job))
+                self._under_way += 1
+                tasks.create_task(self._try(self._take_chain(), job))
 
     async def aclose(self) -> None:
         for control in self._controls.values():
@@ -114,7 +123,10 @@ class Search:
 
     def add(self, finding: Finding) -> None:
         self._result.findings.append(finding)
-        if not finding.is_warning:
+        self._announce(finding)
+
+    def _announce(self, finding: Finding) -> None:
+        if finding in self._result.bugs:
             self._display.done(f"found [{finding.category}]: {finding.summary}")
 
     def control(self, step: int, *, linger: bool) -> asyncio.Task[Observation]:
@@ -136,9 +148,6 @@ class Search:
             self._controls[step, linger] = asyncio.create_task(run())
         return self._controls[step, linger]
 
-    def _is_late(self) -> bool:
-        return time.monotonic() > self._deadline
-
     def _show_progress(self) -> None:
         result = self._result
         counts = Counter(result.points.values())
@@ -149,127 +158,191 @@ class Search:
             f"{text}; {seconds_left:.0f} s of the budget left" if 0 < seconds_left < float("inf") else text
         )
 
-    # -- one point --
+    # -- one chain of points --
 
-    async def _try(self, point: Point, job: _Job) -> None:
-        """Run a point and give it its status. If it has to wait for its turn to be confirmed, it runs again."""
+    def _take_chain(self) -> list[Point]:
+        wrong = [point for point, status in self._result.points.items() if status in ("failed", "suspect")]
+        chain = self._queue[:1] if self._limits.only else next_chain(self._queue, wrong)
+        self._queue = [point for point in self._queue if point not in chain]
+        return chain
+
+    async def _try(self, chain: list[Point], job: _Job) -> None:
+        """Run a chain, and give its points their status. A suspect that could not be waited for runs again, alone."""
         try:
-            while signature := await self._attempt(point, job):
-                job.release()
-                async with self._verdict:
-                    await self._verdict.wait_for(lambda: signature in self._findings or self._has_turn(signature))
-                if finding := self._findings.get(signature):
-                    self._attach(point, finding)
-                    return
+            while (suspect := await self._attempt(chain, job)) and await self._await_turn(suspect, job):
                 await job.acquire()
-                if self._is_late():
-                    return
         finally:
             job.release()
-            self._pending.pop(point, None)
+            for point in chain:
+                self._pending.pop(point, None)
+            self._under_way -= 1
             self._show_progress()
-            async with self._verdict:
-                self._verdict.notify_all()
+            async with self._progress:
+                self._progress.notify_all()
 
-    def _has_turn(self, signature: _Signature) -> bool:
+    async def _await_turn(self, suspect: WrongRun, job: _Job) -> bool:
+        """Wait until a suspect may be confirmed. Return false if a finding explains it by then."""
+        symptom = suspect.symptom
+        self._pending.pop(suspect.point, None)
+        self._take_note(suspect, "there was no time to confirm it")
+        if not self._has_turn(symptom):
+            job.release()
+            async with self._progress:
+                self._progress.notify_all()
+                await self._progress.wait_for(lambda: self._resembles_finding(symptom) or self._has_turn(symptom))
+        if self._resembles_finding(symptom):
+            self._record(replace(suspect, is_confirmed=False))
+            return False
+        self._pending[suspect.point] = symptom
+        return True
+
+    def _resembles_finding(self, symptom: Symptom) -> bool:
+        return any(run.is_confirmed and run.symptom.resembles(symptom) for run in self._wrong)
+
+    def _has_turn(self, symptom: Symptom) -> bool:
         """Return whether a suspect may be confirmed now. It waits for the verdict on an earlier one like it."""
-        is_first = signature not in self._pending.values() or signature in self._recovered
-        return is_first and signature not in self._findings and len(self._pending) < _WAITING_SUSPECTS
+        is_first = not any(map(symptom.resembles, self._pending.values())) or symptom in self._recovered
+        has_place = len(self._pending) < _WAITING_SUSPECTS[symptom.severity]
+        return is_first and has_place and not self._resembles_finding(symptom)
 
     def _take_turn(self, point: Point, differences: list[Difference]) -> bool:
         """Mark a point as a suspect, and return whether it may be confirmed now."""
-        signature = _signature(differences)
-        self._set_status(point, "suspect", f"{differences[0].text}; the budget ran out before it could be confirmed")
-        if point in self._pending or self._has_turn(signature):
-            self._pending[point] = signature
+        symptom = Symptom.of(differences, self._plan.sample_names)
+        self._set_status(point, "suspect", f"{worst_first(differences)[0].text}; there was no time to confirm it")
+        if point in self._pending or self._has_turn(symptom):
+            self._pending[point] = symptom
         self._show_progress()
         return point in self._pending
 
-    async def _attempt(self, point: Point, job: _Job) -> _Signature | None:
-        """Run a point. Return its signature if it is a suspect that did not get its turn."""
+    async def _attempt(self, chain: list[Point], job: _Job) -> WrongRun | None:
+        """Run a chain, and leave only its suspect in it. Return that if it might heal, but got no time to."""
 
-        def patience(step: int, differences: list[Difference]) -> float:
+        def patience(point: Point, step: int, differences: list[Difference]) -> float:
             if not self._take_turn(point, differences):
                 return 0.0
             job.release()
             self.control(step, linger=True)
             return self._limits.timeout
 
-        outcome = await self._run(point, patience)
-        differences = self._differences(outcome)
-        if not differences:
-            if point in self._pending:
-                self._recovered.add(self._pending[point])
-            status: Status = "passed" if outcome.status in ("passed", "wrong") else "not reached"
-            self._set_status(point, status, "" if outcome.waited_in is None else "it recovered, but slowly")
+        is_alone = len(chain) == 1 and (self._limits.only or chain[0] in self._pending)
+        last = self._expectation.baseline.steps - 1 if is_alone else chain[-1].last_step
+        outcome = await self._run(chain, last, patience)
+        suspect = self._wrong_run(outcome)
+        await self._settle(chain, outcome, suspect)
+        chain[:] = [suspect.point] if suspect else []
+        if suspect is None:
             return None
-        can_heal = differences[0].can_heal
-        has_turn = outcome.waited_in == outcome.step if can_heal else self._take_turn(point, differences)
-        if not has_turn:
-            self._pending.pop(point, None)
-            return _signature(differences)
-        await self._confirm(outcome, self.control(outcome.step, linger=can_heal))
+        can_heal = suspect.differences[0].can_heal
+        if can_heal and outcome.waited_in != outcome.step:
+            return suspect
+        if can_heal or await self._await_turn(suspect, job):
+            await self._confirm(outcome, suspect, self.control(outcome.step, linger=can_heal))
         return None
 
-    async def _run(self, point: Point, patience: Patience) -> Outcome:
-        """Run a point, and again if the run took another course before the fault."""
-        for _ in range(_ATTEMPTS):
-            outcome = await self._pool.run(
-                lambda bed: Trial(bed, self._plan, self._expectation, point).disturb(patience)
-            )
-            self.permissions |= outcome.trace.permissions
-            is_wanted = self._limits.only is not None and outcome.status == "not reached"
-            if outcome.status != "undisturbed" and not is_wanted:
-                break
+    async def _settle(self, chain: list[Point], outcome: Outcome, suspect: WrongRun | None) -> None:
+        """Give the points of a run, but for its suspect, their status, and queue those that it did not get to."""
+        unfinished = []
+        for point in chain:
+            if suspect and point == suspect.point:
+                continue
+            symptom = self._pending.pop(point, None)
+            if point in outcome.injected:
+                self._recovered |= {symptom} if symptom else set()
+                self._set_status(point, "passed", "it recovered, but slowly" if symptom else "")
+                continue
+            self._attempts[point] += not outcome.injected
+            is_given_up = point in outcome.unreached and not self._limits.only
+            if is_given_up or self._attempts[point] >= _ATTEMPTS:
+                self._set_status(point, "not reached")
+            else:
+                unfinished.append(point)
+        self._queue[:0] = unfinished
+        async with self._progress:
+            self._progress.notify_all()
+
+    async def _run(self, chain: Sequence[Point], last: int, patience: Patience) -> Outcome:
+        outcome = await self._pool.run(
+            lambda bed: Trial(bed, self._plan, self._expectation).disturb(chain, last, patience)
+        )
+        self.permissions |= outcome.trace.permissions
         return outcome
 
-    def _differences(self, outcome: Outcome) -> list[Difference]:
-        return outcome.differences(self._expectation.baseline) if outcome.status == "wrong" else []
+    def _wrong_run(self, outcome: Outcome) -> WrongRun | None:
+        """Return what is wrong with an outcome by today's baseline, if anything."""
+        differences = worst_first(outcome.differences(self._expectation.baseline))
+        if not differences:
+            return None
+        symptom = Symptom.of(differences, self._plan.sample_names)
+        return WrongRun(outcome.injected[-1], outcome.step, differences, symptom, outcome.output)
 
-    async def _confirm(self, outcome: Outcome, control: asyncio.Task[Observation]) -> None:
+    # -- suspects --
+
+    async def _confirm(self, outcome: Outcome, suspect: WrongRun, control: asyncio.Task[Observation]) -> None:
         """Give a suspect its final status, after repeating it and waiting for the undisturbed ``control`` run."""
-        point = outcome.point
-        is_repeated = self._limits.only is not None or await self._happens_again(outcome)
+        culprit = suspect.point if self._limits.only else await self._culprit(outcome)
         await asyncio.shield(control)
-        if not (differences := self._differences(outcome)):  # the baseline has learnt that this varies
-            self._set_status(point, "passed")
-        elif finding := self._findings.get(_signature(differences)):
-            self._attach(point, finding)
-        elif is_repeated:
-            self._report(outcome, differences)
+        wrong = self._wrong_run(outcome)
+        if wrong is None:  # the baseline has learnt that this varies
+            self._set_status(suspect.point, "passed")
+        elif culprit:
+            self._set_status(suspect.point, "passed")
+            self._record(replace(wrong, point=culprit))
+        elif self._resembles_finding(wrong.symptom):
+            self._record(replace(wrong, is_confirmed=False))
+        elif any(wrong.symptom.resembles(other.symptom) for other in self._unrepeated):
+            self._record(wrong)  # two faults have done this harm, and no undisturbed run has
         else:
-            self._set_status(point, "suspect", f"{differences[0].text}; that did not happen again")
+            self._unrepeated.append(wrong)
+            self._take_note(wrong, "that did not happen again")
 
-    async def _happens_again(self, outcome: Outcome) -> bool:
-        for _ in range(_ATTEMPTS - 1):
-            first = _signature(self._differences(outcome))
-            if not first:
-                return True
-            repetition = await self._run(outcome.point, patience=lambda *_: 0.0)
-            if first & _signature(self._differences(repetition)):
-                return True
-        return False
+    async def _culprit(self, outcome: Outcome) -> Point | None:
+        """Return the point that does an outcome's harm again when it runs alone: its last, or else an earlier one."""
+        first = self._wrong_run(outcome)
+        repetitions = [first.point] * _REPETITIONS[first.symptom.severity] if first else []
+        for point in [*repetitions[:1], *reversed(outcome.injected[:-1]), *repetitions[1:]]:
+            if not (first := self._wrong_run(outcome)):
+                return None
+            repetition = self._wrong_run(await self._run([point], outcome.step, patience=lambda *_: 0.0))
+            if repetition and not first.symptom.harms.isdisjoint(repetition.symptom.all):
+                return point
+        return None
+
+    def _take_note(self, suspect: WrongRun, remark: str) -> None:
+        self._set_status(suspect.point, "suspect", f"{suspect.differences[0].text}; {remark}")
 
     def _set_status(self, point: Point, status: Status, remark: str = "") -> None:
         self._result.points[point] = status
         self._result.remarks[point] = remark
 
-    def _attach(self, point: Point, finding: Finding) -> None:
-        finding.also.append(point.id)
-        self._set_status(point, "failed")
+    def _record(self, wrong: WrongRun) -> None:
+        """Count a run as failed, with the unconfirmed ones like it, and group all such runs into findings again."""
+        alike = [other for other in self._unrepeated if other.symptom.resembles(wrong.symptom)]
+        self._unrepeated = [other for other in self._unrepeated if other not in alike]
+        for run in [wrong, *(replace(other, is_confirmed=False) for other in alike)]:
+            self._wrong.append(run)
+            self._set_status(run.point, "failed")
+        others = [finding for finding in self._result.findings if finding not in self._findings]
+        self._findings = [self._finding(group) for group in by_cause(self._wrong)]
+        self._result.findings = [*others, *self._findings]
+        for finding in self._findings:
+            if finding.only == wrong.point.id:
+                self._announce(finding)
 
-    def _report(self, outcome: Outcome, differences: list[Difference]) -> None:
-        point = outcome.point
+    def _finding(self, group: list[WrongRun]) -> Finding:
+        lead = group[0]
         titles = self._plan.titles
-        when = f"{self._limits.timeout:g} s after" if differences[0].can_heal else "By the end of"
-        explanation = f"{point.describe(titles)} {when} {titles[outcome.step]}, unlike in the runs without a fault:"
-        details = [difference.text for difference in differences]
-        finding = Finding(CLASSES[point.fault], details[0], explanation, details, only=point.id, output=outcome.output)
-        self._findings[_signature(differences)] = finding
-        self._findings[self._pending[point]] = finding
-        self._set_status(point, "failed")
-        self.add(finding)
-
-
-def _signature(differences: list[Difference]) -> _Signature:
-    return frozenset((difference.category, difference.kind, difference.path) for difference in differences)
+        when = f"{self._limits.timeout:g} s after" if lead.differences[0].can_heal else "By the end of"
+        explanation = f"{lead.point.describe(titles)} {when} {titles[lead.step]}, unlike in the runs without a fault:"
+        worst = [run for run in group if run.symptom.severity == lead.symptom.severity]
+        return Finding(
+            CLASSES[lead.point.fault],
+            lead.differences[0].text,
+            explanation,
+            [difference.text for difference in lead.differences],
+            is_warning=lead.symptom.severity == Severity.COSMETIC,
+            only=lead.point.id,
+            also=list(dict.fromkeys(run.point.id for run in group if run.point != lead.point)),
+            output=lead.output,
+            identities=sorted({harm for run in group for harm in run.symptom.harms}),
+            aliases=frozenset(harm for run in worst for harm in run.symptom.harms),
+        )

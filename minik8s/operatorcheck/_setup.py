@@ -1,6 +1,7 @@
 """Reads the setup manifests: the operator's Deployment, its webhooks, and what its container expects."""
 
 import copy
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -18,12 +19,14 @@ from minik8s.operatorcheck._rbac import Account, bound_accounts
 _WEBHOOK_PORT = 9443
 #: Add-ons whose objects a kubebuilder project ships. The check issues the certificates itself, and scrapes nothing.
 _ADD_ON_GROUPS = ("cert-manager.io", "monitoring.coreos.com")
+_INTERPRETER = re.compile(r"(ba|da|a)?sh|python[\d.]*|java|node|kopf|env|tini|dumb-init")
 _WEBHOOK_KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _NAMESPACED = frozenset((resource.api_version, resource.kind) for resource in RESOURCES if resource.namespaced)
 
 _CLIENT_CONFIG = {"clientConfig": {"caBundle": str, "service": {"name": str, "namespace": str}}}
+_WORDS = {"command": [str], "args": [str]}
 _POD = {
-    "containers": [{"name": str, "image": str, "ports": [{"containerPort": int}], "env": [dict]}],
+    "containers": [{"name": str, "image": str, "ports": [{"containerPort": int}], "env": [dict], **_WORDS}],
     "initContainers": [{"image": str}],
     "volumes": [{"secret": {"secretName": str}}],
 }
@@ -164,6 +167,35 @@ class Setup:
                 mounts.append(Mount(path))
         return mounts
 
+    @property
+    def arguments(self) -> list[str]:
+        """What the container passes to its program."""
+        return [*(self.container.get("command") or ())[1:], *(self.container.get("args") or ())]
+
+    def takes_arguments(self, command: Sequence[str]) -> bool:
+        """Return whether a local command gets :attr:`arguments`: if it has none, and stands for the same program."""
+        program = Path((self.container.get("command") or [""])[0]).name
+        return len(command) == 1 and not _INTERPRETER.fullmatch(program)
+
+    def unavailable_variables(self) -> list[str]:
+        """Return the container's variables that only a Pod can have."""
+        sources = {each.get("name", ""): each.get("valueFrom") or {} for each in self.container.get("env") or ()}
+        return [
+            name
+            for name, source in sources.items()
+            if "resourceFieldRef" in source
+            or ("fieldRef" in source and source["fieldRef"].get("fieldPath") not in self._pod_fields)
+        ]
+
+    @property
+    def _pod_fields(self) -> dict[str, str]:
+        return {
+            "metadata.namespace": self.operator_namespace,
+            "metadata.name": "operator",
+            "spec.serviceAccountName": self.account.name if self.account else "default",
+            "status.podIP": "127.0.0.1",
+        }
+
     def environment(self, stored: Mapping[Ref, Object]) -> dict[str, str]:
         """Return the container's variables, as the kubelet would set them from the ``stored`` objects."""
 
@@ -171,12 +203,7 @@ class Setup:
             obj = stored.get(Ref("", kind, self.operator_namespace, name), {})
             return {key: value.decode(errors="replace") for key, value in _content(obj).items()}
 
-        fields = {
-            "metadata.namespace": self.operator_namespace,
-            "metadata.name": "operator",
-            "spec.serviceAccountName": self.account.name if self.account else "default",
-            "status.podIP": "127.0.0.1",
-        }
+        fields = self._pod_fields
         values: dict[str, str] = {}
         for source in self.container.get("envFrom") or ():
             for key, kind in (("secretRef", "Secret"), ("configMapRef", "ConfigMap")):
@@ -188,7 +215,7 @@ class Setup:
             for key, kind in (("secretKeyRef", "Secret"), ("configMapKeyRef", "ConfigMap")):
                 value = data(kind, source[key]["name"]).get(source[key]["key"]) if key in source else value
             if value is not None:
-                values[variable["name"]] = value
+                values[variable["name"]] = value if source else expanded(str(value), values)
         return values
 
     def to_apply(self, certificate: Mapping[str, bytes], *, relayed: bool) -> list[Object]:
@@ -222,6 +249,11 @@ class Setup:
             for volume in self.template["spec"].get("volumes") or ():
                 if volume.get("secret") and not volume["secret"].get("optional"):
                     yield Ref("", "Secret", self.operator_namespace, volume["secret"]["secretName"])
+
+
+def expanded(text: str, variables: Mapping[str, str]) -> str:
+    """Replace ``$(NAME)`` and ``$$`` as the kubelet does. An unknown name stays as it is."""
+    return re.sub(r"\$\$|\$\(([^)]*)\)", lambda ref: "$" if ref[1] is None else variables.get(ref[1], ref[0]), text)
 
 
 def _check_shape(obj: Object) -> None:

@@ -38,9 +38,11 @@ def _missing_field_error(obj: Any) -> str:
     if not (isinstance(obj, dict) and _is_text(obj.get("apiVersion")) and _is_text(obj.get("kind"))):
         return "an object needs apiVersion and kind"
     metadata = obj.get("metadata")
-    if isinstance(metadata, dict) and _is_text(metadata.get("name") or metadata.get("generateName")):
-        return ""
-    return f"a {obj['kind']} needs metadata.name"
+    if not (isinstance(metadata, dict) and _is_text(metadata.get("name") or metadata.get("generateName"))):
+        return f"a {obj['kind']} needs metadata.name"
+    if not isinstance(metadata.get("namespace"), str | None):
+        return f"metadata.namespace of a {obj['kind']} must be a string: put it in quotes"
+    return ""
 
 
 def _is_text(value: object) -> bool:

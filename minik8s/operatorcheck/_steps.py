@@ -1,12 +1,12 @@
 """The steps that a user takes with the samples, and the requests that perform them."""
 
 import asyncio
-import re
 import time
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from base64 import b64encode
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -15,17 +15,17 @@ from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.discovery import ApiResource
 from minik8s.kubeclient.rest import APPLY_PATCH, JSON_PATCH, MERGE_PATCH
 from minik8s.operatorcheck import CheckError
-from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._checkpoint import Ref, is_custom
+from minik8s.operatorcheck._edits import LABEL, Edit, Sort, edits, schema_of
+from minik8s.operatorcheck._points import in_turns
 from minik8s.operatorcheck._run import Observer
 
-_BUILT_IN_GROUPS = frozenset(resource.api_version.rpartition("/")[0] for resource in RESOURCES)
 _SHORT_NAMES = {short: resource.plural for resource in RESOURCES for short in resource.short_names}
 #: Seconds for which a request is repeated while the operator's webhook cannot be reached.
 _WEBHOOK_TIMEOUT = 45.0
-_COUNT = re.compile(r"(?i).*(replicas|size|count|instances|workers|members|parallelism)")
-_TEXT = re.compile(r"(?i).*(text|message|value|greeting|description|title|content|foo)")
-_MAX_EDITS = 8
-_UPDATE_LABEL = "minik8s.io/updated"
+#: How many edits an update tries until one is accepted, and how many are checked on their own.
+_MAX_CANDIDATES = 8
+_MAX_EDITS = 16
 
 
 class StepRefused(CheckError):
@@ -33,7 +33,7 @@ class StepRefused(CheckError):
 
 
 class Target(NamedTuple):
-    """An object as a user names it. ``kind`` may also be a plural or short name, with or without ``.group``."""
+    """An object as a user names it. ``kind`` may be a plural or short name, and end in ``[.version].group``."""
 
     kind: str
     name: str
@@ -50,28 +50,31 @@ class Target(NamedTuple):
 
 @dataclass
 class Change:
-    """One request. ``body`` is the object to apply, a merge patch, or the sample from which ``update`` derives an edit.
+    """One request. ``body`` is the object to apply, or a merge patch.
 
-    ``edit`` is the JSON patch that the first run chose for an ``update``, and that all others repeat.
+    An ``update`` makes the first of the ``candidates`` that is accepted, or reverts the change that it ``undoes``. The
+    first run decides, and all others repeat its ``edit``. That stays None if all were refused.
     """
 
     verb: Literal["apply", "patch", "update", "delete"]
     target: Target
     body: Object = field(default_factory=dict)
-    edit: Object | None = None
+    candidates: Sequence[Edit] = ()
+    undoes: "Change | None" = None
+    edit: Edit | None = None
+    is_decided: bool = False
+    has_had_effect: bool = False
+
+    @property
+    def is_skipped(self) -> bool:
+        return self.is_decided and self.edit is None
 
 
 class Step(NamedTuple):
     name: str
     changes: Sequence[Change]
-
-
-class _Edit(NamedTuple):
-    """A new value for one field of a sample. Those of a lower ``rank`` are tried first."""
-
-    rank: int
-    path: tuple[str | int, ...]
-    value: object
+    #: Whether the check made up this step's values, so that the operator may not be able to work with them.
+    is_derived: bool = False
 
 
 def applying(objects: Sequence[Object]) -> list[Change]:
@@ -79,70 +82,106 @@ def applying(objects: Sequence[Object]) -> list[Change]:
     changes = []
     for number, obj in enumerate(objects):
         if not obj["metadata"].get("name"):
-            obj = {**obj, "metadata": {**obj["metadata"], "name": f"{obj['metadata']['generateName']}{number}"}}
+            obj = _renamed(obj, f"{obj['metadata']['generateName']}{number}")
         changes.append(Change("apply", Target.from_object(obj), obj))
     return sorted(changes, key=lambda change: change.target.kind not in ("Namespace", "CustomResourceDefinition"))
 
 
-def is_custom(group: str) -> bool:
-    return group not in _BUILT_IN_GROUPS
+def _renamed(obj: Object, name: str) -> Object:
+    return {**obj, "metadata": {**obj["metadata"], "name": name}}
 
 
-def default_steps(samples: Sequence[Object]) -> list[Step]:
-    """Return create, update, delete and create again. If there are custom resources among the samples, the others only
-    support them, and stay as they are.
+def creating(samples: Sequence[Object]) -> list[Change]:
+    """Return the changes that create the samples, each as an object of its own.
+
+    kubebuilder gives the samples for all versions of a kind one name, so later ones get their version as a suffix. It
+    also leaves ``spec`` null. A Secret's ``stringData`` moves to ``data``, where edits find it.
     """
-    create = applying(samples)
-    subjects = [change for change in create if is_custom(change.target.api_version.rpartition("/")[0])]
-    subjects = subjects or [change for change in create if change.target.kind != "Namespace"] or create
+    versions: dict[Ref, str] = {}
+    objects = {}
+    for change in applying(samples):
+        obj = {**change.body, "spec": {}} if change.body.get("spec", {}) is None else change.body
+        if versions.setdefault(Ref.from_object(obj), obj["apiVersion"]) != obj["apiVersion"]:
+            obj = _renamed(obj, f"{meta.name(obj)}-{obj['apiVersion'].rpartition('/')[2]}")
+        objects[Ref.from_object(obj)] = _with_encoded_data(obj) if obj["kind"] == "Secret" else obj
+    return applying(list(objects.values()))
+
+
+def _with_encoded_data(secret: Object) -> Object:
+    texts = secret.get("stringData")
+    data = secret.get("data") or {}
+    if not (isinstance(texts, dict) and isinstance(data, dict) and all(isinstance(t, str) for t in texts.values())):
+        return secret
+    data = data | {key: b64encode(text.encode()).decode() for key, text in texts.items()}
+    return {key: value for key, value in secret.items() if key != "stringData"} | {"data": data}
+
+
+def _subjects(create: Sequence[Change]) -> list[Change]:
+    """Return the samples that the operator is for. If there are custom resources, the others only support them."""
+    custom = [change for change in create if is_custom(change.target.api_version.rpartition("/")[0])]
+    return custom or [change for change in create if change.target.kind != "Namespace"] or list(create)
+
+
+def default_steps(samples: Sequence[Object], setup: Sequence[Object] = ()) -> list[Step]:
+    """Return create, update, delete and create again, and then a step for each sort of edit that the samples allow.
+
+    ``setup`` has the CRDs. A switch comes last, since it may be one that pauses the operator.
+    """
+    create = creating(samples)
+    subjects = _subjects(create)
+    possible = {change.target: edits(change.body, schema_of(change.body, setup)) for change in create}
+
+    def updates(sort: Sort, changes: Sequence[Change]) -> list[Change]:
+        found = {change.target: [edit for edit in possible[change.target] if edit.sort == sort] for change in changes}
+        return [Change("update", target, candidates=each[:_MAX_CANDIDATES]) for target, each in found.items() if each]
+
+    def undoing(changes: Sequence[Change]) -> list[Change]:
+        return [Change("update", change.target, undoes=change) for change in changes]
+
+    update = {
+        change.target: Change("update", change.target, candidates=_safe_edits(possible[change.target]))
+        for change in subjects
+    }
+
+    def unless_updated(changes: Sequence[Change]) -> list[Change]:
+        return [change for change in changes if change.candidates[0] != update[change.target].candidates[0]]
+
+    scale_down = updates("scale down", subjects)
+    shrinking = {change.target for change in scale_down}
+    scale_up = updates("scale up", [change for change in subjects if change.target not in shrinking])
+    switch = updates("switch", subjects)
+    derived = {
+        "scale up": scale_up,
+        "scale down": [*scale_down, *undoing(scale_up)],
+        "change an image": unless_updated(updates("image", subjects)),
+        "resize": unless_updated(updates("resize", subjects)),
+        "change the other samples": updates("text", [change for change in create if change not in subjects]),
+        "switch": switch,
+        "switch back": undoing(switch),
+    }
     return [
         Step("create", create),
-        Step("update", [Change("update", change.target, change.body) for change in subjects]),
+        Step("update", list(update.values())),
         Step("delete", [Change("delete", change.target) for change in reversed(subjects)]),
         Step("create again", subjects),
+        *(Step(name, changes, is_derived=True) for name, changes in derived.items() if changes),
     ]
 
 
-def edits(sample: Object) -> list[Object]:
-    """Return JSON patch operations that a user might make, the most telling first: one more replica, another image,
-    other text. The last one, a label, suits every object.
-    """
-    candidates: list[_Edit] = []
-    content = {key: sample[key] for key in ("spec", "data") if key in sample and sample["kind"] != "Secret"}
-    for path, value in _scalars(content, ()):
-        key = str(path[-1])
-        if type(value) is int and _COUNT.fullmatch(key):
-            candidates.append(_Edit(0, path, value + 1))
-        elif isinstance(value, str) and key == "image" and "@" not in value:
-            has_tag = ":" in value.rpartition("/")[2]
-            candidates.append(_Edit(1, path, f"{value}-updated" if has_tag else f"{value}:updated"))
-        elif isinstance(value, str) and (path[0] == "data" or _TEXT.fullmatch(key)):
-            candidates.append(_Edit(2, path, _other_text(value)))
-    candidates.sort(key=lambda edit: (edit.rank, len(edit.path)))
-    replacements = [
-        {"op": "replace", "path": _pointer(path), "value": value} for _, path, value in candidates[:_MAX_EDITS]
+def _safe_edits(possible: Sequence[Edit]) -> list[Edit]:
+    """Return the edits that leave an operator working, those of fields that the sample has first, and last a label."""
+    safe = [edit for edit in possible if edit.sort in ("scale up", "image", "text", "resize", "add")]
+    return [*sorted(safe, key=lambda edit: edit.old is None)[:_MAX_CANDIDATES], LABEL]
+
+
+def single_edits(samples: Sequence[Object], setup: Sequence[Object]) -> list[tuple[Target, Edit]]:
+    """Return the edits to check one by one. The sorts and the samples take turns."""
+    found = [
+        (change.target, edit)
+        for change in _subjects(creating(samples))
+        for edit in edits(change.body, schema_of(change.body, setup))
     ]
-    return [*replacements, {"op": "add", "path": _pointer(("metadata", "labels", _UPDATE_LABEL)), "value": "true"}]
-
-
-def _other_text(text: str) -> str:
-    """Return a changed text. A number stays one, and padded base64 stays valid, as in a Secret's data."""
-    if re.fullmatch(r"[0-9]{1,9}", text):
-        return str(int(text) + 1)
-    is_base64 = re.fullmatch(r"(?:[\w+/]{4})+", text.replace("=", "A"))
-    return f"bmV3{text}" if is_base64 else f"{text}-updated"
-
-
-def _scalars(value: Any, path: tuple[str | int, ...]) -> Iterator[tuple[tuple[str | int, ...], Any]]:
-    if isinstance(value, dict | list):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _scalars(item, (*path, key))
-    else:
-        yield path, value
-
-
-def _pointer(path: Sequence[str | int]) -> str:
-    return "".join("/" + str(part).replace("~", "~0").replace("/", "~1") for part in path)
+    return in_turns(found, lambda pair: (pair[0], pair[1].sort))[:_MAX_EDITS]
 
 
 class User:
@@ -157,61 +196,85 @@ class User:
         self._namespace = namespace
         self._retry_seconds = retry_seconds
 
-    async def perform(self, change: Change, check: Callable[[], None] = lambda: None) -> Ref:
-        """Make the change, and return the object's name. Calls ``check`` before each retry. Raises StepRefused."""
+    async def perform(
+        self, change: Change, on_refusal: Callable[[], None] = lambda: None, *, patience: float = 0.0
+    ) -> Ref:
+        """Make the change, and return the object's name. Raises StepRefused.
+
+        Calls ``on_refusal`` before each retry, and retries for at least ``patience`` seconds.
+        """
         try:
             resource = await self._resource(change.target)
             namespace = (change.target.namespace or self._namespace) if resource.namespaced else ""
-            await self._retrying(partial(self._send, change, resource, namespace), check)
+            path = self._client.resource(resource.api_version, resource.plural).path(namespace, change.target.name)
+            await self._retrying(partial(self._send, change, path), on_refusal, max(patience, self._retry_seconds))
         except ApiError as error:
             raise StepRefused(f"cannot {change.verb} {change.target}: {error.message}") from None
         return Ref(resource.group, resource.kind, namespace, change.target.name)
 
-    async def _retrying(self, send: Callable[[], Awaitable[None]], check: Callable[[], None]) -> None:
+    async def _retrying(
+        self, send: Callable[[], Awaitable[None]], on_refusal: Callable[[], None], seconds: float
+    ) -> None:
         began = time.monotonic()
         while True:
             try:
                 return await send()
             except ApiError as error:
                 is_unreachable = error.code >= 500 and "webhook" in error.message
-                if time.monotonic() > began + (_WEBHOOK_TIMEOUT if is_unreachable else self._retry_seconds):
+                if time.monotonic() > began + max(seconds, _WEBHOOK_TIMEOUT if is_unreachable else 0.0):
                     raise
             await asyncio.sleep(0.2)
-            check()
+            on_refusal()
 
-    async def _send(self, change: Change, resource: ApiResource, namespace: str) -> None:
-        client = self._client.resource(resource.api_version, resource.plural)
-        name = change.target.name
+    async def _send(self, change: Change, path: str) -> None:
         if change.verb == "apply":
-            await client.patch(name, change.body, namespace, content_type=APPLY_PATCH, field_manager="user", force=True)
+            await self._patch(path, change.body, APPLY_PATCH, force="true")
         elif change.verb == "patch":
-            await client.patch(name, change.body, namespace, content_type=MERGE_PATCH, field_manager="user")
+            await self._patch_strictly(change, path)
         elif change.verb == "delete":
-            await client.delete(name, namespace, propagation_policy="Background")
+            options = {"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": "Background"}
+            await self._client.request("DELETE", path, body=options)
         else:
-            path = client.path(namespace, name)
-            edit = change.edit or await self._first_valid(path, edits(change.body))
-            change.edit = change.edit or edit  # unless another run has chosen meanwhile
-            await self._edit(path, change.edit, dry_run=False)
+            await self._decide(change, path)
+            if change.edit:
+                await self._edit(path, change.edit)
 
-    async def _first_valid(self, path: str, candidates: list[Object]) -> Object:
-        """Return the first edit that the schema and the webhooks allow."""
-        for edit in candidates[:-1]:
+    async def _patch_strictly(self, change: Change, path: str) -> None:
+        """Send a step file's patch. Refuse one that has an unknown field, or has never had an effect."""
+        before = await self._client.json("GET", path)
+        after = await self._patch(path, change.body, MERGE_PATCH, fieldValidation="Strict")
+        change.has_had_effect |= any(before.get(key) != after.get(key) for key in change.body)
+        if not change.has_had_effect:
+            cause = "the status has its own subresource" if "status" in change.body else "it has these values already"
+            raise StepRefused(f"the patch of {change.target} changes nothing: {cause}")
+
+    async def _decide(self, change: Change, path: str) -> None:
+        """Choose the first edit that the schema and the webhooks allow, unless another run has chosen."""
+        if change.is_decided:
+            return
+        undone = change.undoes.edit if change.undoes else None
+        chosen = None
+        for edit in [undone.inverse()] if undone else change.candidates:
             try:
-                await self._edit(path, edit, dry_run=True)
-                return edit
+                await self._edit(path, edit, dryRun="All")
             except ApiError as error:
                 if error.code >= 500:
                     raise
-        return candidates[-1]
+                continue
+            chosen = edit
+            break
+        if not change.is_decided:
+            change.edit = chosen
+            change.is_decided = True
 
-    async def _edit(self, path: str, edit: Object, *, dry_run: bool) -> None:
-        params = {"fieldManager": "user", "dryRun": "All" if dry_run else ""}
-        if edit["op"] == "add":  # a merge patch, because there may be no labels yet
-            body = {"metadata": {"labels": {_UPDATE_LABEL: edit["value"]}}}
-            await self._client.request("PATCH", path, params=params, body=body, content_type=MERGE_PATCH)
-        else:
-            await self._client.request("PATCH", path, params=params, body=[edit], content_type=JSON_PATCH)
+    async def _edit(self, path: str, edit: Edit, **params: str) -> None:
+        patch = edit.patch()
+        await self._patch(path, patch, JSON_PATCH if isinstance(patch, list) else MERGE_PATCH, **params)
+
+    async def _patch(self, path: str, body: object, content_type: str, **params: str) -> Object:
+        params["fieldManager"] = "user"
+        patched: Object = await self._client.json("PATCH", path, params=params, body=body, content_type=content_type)
+        return patched
 
     async def _resource(self, target: Target) -> ApiResource:
         """Find the target's resource. A kind whose CRD exists is waited for, since it is served a moment later."""
@@ -234,7 +297,9 @@ class User:
         words = (word, _SHORT_NAMES.get(word) or short.get(word))
         for resource in self._observer.resources:
             is_named = resource.kind.lower() == word or resource.plural in words
-            if is_named and target.api_version in ("", resource.api_version) and group in ("", resource.group):
+            version = resource.api_version.rpartition("/")[2]
+            is_in_group = group in ("", resource.group, f"{version}.{resource.group}")
+            if is_named and is_in_group and target.api_version in ("", resource.api_version):
                 return resource
         return None
 

@@ -14,11 +14,12 @@ from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.parts import Request
 from minik8s.kubeclient import Client, Config
 from minik8s.operatorcheck import CheckError, _pod
+from minik8s.operatorcheck._edits import Edit
 from minik8s.operatorcheck._host import Host, PortTaken
 from minik8s.operatorcheck._process import Operator
 from minik8s.operatorcheck._run import Observer
 from minik8s.operatorcheck._setup import Setup
-from minik8s.operatorcheck._steps import Step, StepRefused, User, applying
+from minik8s.operatorcheck._steps import Step, StepRefused, Target, User, applying
 
 _HOLLOW_NODES = 3
 #: How often a restore is repeated while controllers still react to it.
@@ -32,7 +33,8 @@ _T = TypeVar("_T")
 class Plan:
     """What to check. Without a ``command`` the operator is the setup's Deployment.
 
-    ``settle`` is the quiet, in seconds, after which the operator counts as done with a step.
+    ``settle`` is the quiet, in seconds, after which the operator counts as done with a step. ``edits`` are
+    checked one by one, each on the objects of the first step.
     """
 
     setup: Setup
@@ -41,6 +43,12 @@ class Plan:
     namespace: str = "default"
     settle: float = 5.0
     host_network: bool = False
+    edits: Sequence[tuple[Target, Edit]] = ()
+    in_cluster: bool = False
+
+    @property
+    def sample_names(self) -> set[str]:
+        return {change.target.name for step in self.steps for change in step.changes}
 
     @property
     def titles(self) -> list[str]:
@@ -92,7 +100,8 @@ class Testbed:
         if plan.command:
 
             def isolate() -> None:
-                self.host = Host(plan.setup, plan.command, folder, own_network=not plan.host_network)
+                own_network = not plan.host_network
+                self.host = Host(plan.setup, plan.command, folder, own_network=own_network, in_cluster=plan.in_cluster)
                 self._cleanup.push_async_callback(self.host.close)
 
             await _run_uninterrupted(isolate)
@@ -195,7 +204,7 @@ class Pool:
                 self._size = 1
                 self._warn(
                     f"{testbed.host.isolation_problem}. So one copy of the operator runs at a time, on this machine's "
-                    "ports, and without its Deployment's volumes"
+                    "ports, and without its Deployment's volumes and arguments"
                 )
             for _ in range(self._size - 1):
                 self._slots.release()

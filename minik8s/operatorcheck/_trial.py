@@ -1,9 +1,8 @@
-"""Takes the operator through the steps once: undisturbed to learn what is right, or with the fault of one point."""
+"""Takes the operator through the steps once: undisturbed to learn what is right, or with faults."""
 
 import contextlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Literal
 
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._audit import Idle, Observation, stuck_finalizers
@@ -11,8 +10,9 @@ from minik8s.operatorcheck._baseline import Baseline, Difference, Names
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref
 from minik8s.operatorcheck._injector import Trace
 from minik8s.operatorcheck._points import Point
-from minik8s.operatorcheck._run import OperatorFailed, Run, RunOptions
-from minik8s.operatorcheck._steps import StepRefused
+from minik8s.operatorcheck._rbac import Permission
+from minik8s.operatorcheck._run import BRIEF_QUIET, OperatorFailed, Run, RunOptions
+from minik8s.operatorcheck._steps import Change, StepRefused
 from minik8s.operatorcheck._testbed import Plan, Testbed
 
 #: How often the operator may exit in one run. A Pod would be restarted, too.
@@ -20,8 +20,8 @@ _MAX_EXITS = 3
 #: The quiet, in seconds, that lets the operator act on an old view before it catches up.
 _STALE_QUIET = 1.0
 
-#: Given a step and how its state is wrong, returns for how many seconds of quiet the operator may still put it right.
-Patience = Callable[[int, list[Difference]], float]
+#: Given a point, a step and how its state is wrong, returns for how many seconds the operator may still put it right.
+Patience = Callable[[Point, int, list[Difference]], float]
 
 
 class Expectation:
@@ -31,22 +31,27 @@ class Expectation:
         self.baseline = Baseline([observation.checkpoints for observation in observations])
         self.watches = frozenset.intersection(*(observation.watches for observation in observations))
         self.panics = {panic for observation in observations for panic in observation.panics}
+        self.rejected = {write for observation in observations for write in observation.trace.rejected}
         self.pauses = [
             max(step_pauses) for step_pauses in zip(*(observation.pauses for observation in observations), strict=False)
         ]
 
+    def quiet(self, step: int, settle: float) -> float:
+        """Return the seconds of quiet after which the operator is done with a step."""
+        return max(settle, 1.5 * self.pauses[step])
+
 
 @dataclass
 class Outcome:
-    """The result of a run with a fault. One that is ``wrong`` ended after ``step``, in the state ``checkpoint``.
+    """The result of a run with faults. It ended after ``step``, and has a ``checkpoint`` if the state was wrong then.
 
-    ``failures`` is what went wrong besides that state. ``waited_in`` is the last step that got time to recover.
-    A run is ``undisturbed`` if it took a new course before its fault, which the baseline has now learnt.
+    ``injected`` lists the points whose fault happened, and ``unreached`` those whose time passed without it.
+    ``failures`` is what went wrong besides the state. ``waited_in`` is the last step that got time to recover.
     """
 
-    point: Point
-    status: Literal["passed", "not reached", "undisturbed", "wrong"]
     trace: Trace
+    injected: list[Point] = field(default_factory=list)
+    unreached: list[Point] = field(default_factory=list)
     step: int = 0
     checkpoint: Checkpoint | None = None
     failures: list[Difference] = field(default_factory=list)
@@ -57,9 +62,11 @@ class Outcome:
         """Return what is wrong by today's baseline. Damage that is beyond repair stands alone, since the run did not
         wait for the rest to heal.
         """
-        differences = _differences(baseline, self.point, self.step, self.checkpoint) if self.checkpoint else []
+        if not self.injected:
+            return []
+        differences = _differences(baseline, self.injected[-1], self.step, self.checkpoint) if self.checkpoint else []
         differences = [*self.failures, *differences]
-        return [difference for difference in differences if not difference.can_heal] or differences
+        return [each for each in differences if not each.can_heal] or differences
 
 
 def _differences(baseline: Baseline, point: Point | None, step: int, checkpoint: Checkpoint) -> list[Difference]:
@@ -71,25 +78,35 @@ def _differences(baseline: Baseline, point: Point | None, step: int, checkpoint:
     return differences
 
 
+def _failure(error: CheckError) -> Difference:
+    text = str(error).partition("\n")[0]
+    if isinstance(error, StepRefused):
+        return Difference("refused", Ref("", "", "", ""), "a step is refused", text)
+    return Difference.failure("the operator keeps exiting", text)
+
+
 class Trial:
-    """One run on a testbed. Without an ``expectation``, only ``observe`` works."""
+    """One run on a testbed. Without an ``expectation``, only ``observe`` works.
+
+    A step is not done before the operator has its usual watches open, unless ``awaits_watches`` is false.
+    """
 
     def __init__(
-        self, testbed: Testbed, plan: Plan, expectation: Expectation | None, point: Point | None = None
+        self, testbed: Testbed, plan: Plan, expectation: Expectation | None, *, awaits_watches: bool = True
     ) -> None:
         self._testbed = testbed
         self._plan = plan
         self._expectation = expectation
-        self._point = point
-        names = expectation.baseline.names if expectation else Names()
-        watches = expectation.watches if expectation else frozenset()
-        self._run = Run(
-            testbed.observer, testbed.operator, point, RunOptions(plan.namespace, names, watches, _MAX_EXITS)
-        )
+        self._point: Point | None = None
+        self._names = expectation.baseline.names if expectation else Names()
+        watches = expectation.watches if expectation and awaits_watches else frozenset()
+        options = RunOptions(plan.namespace, self._names, watches, _MAX_EXITS)
+        self._run = Run(testbed.observer, testbed.operator, None, options)
         self._injector = self._run.injector
+        self.trace = self._injector.trace
+        self.rest = self._run.rest
         self._applied: set[Ref] = set()
         self._deleted: set[Ref] = set()
-        self._waited_in: int | None = None
 
     @contextlib.asynccontextmanager
     async def _running(self) -> AsyncIterator[None]:
@@ -100,28 +117,58 @@ class Trial:
         finally:
             await self._run.stop()
 
-    def _check(self) -> None:
+    @contextlib.asynccontextmanager
+    async def started(self) -> AsyncIterator[None]:
+        """Keep the operator running, for steps that are not the plan's."""
+        async with self._running():
+            await self.await_state(0)
+            yield
+
+    def new_panics(self) -> list[str]:
+        assert self._expectation
+        return sorted(self._run.panics - self._expectation.panics)
+
+    def _on_refusal(self) -> None:
+        """End a watch's silence: a webhook may refuse a step because its cache is behind, and a user would retry."""
         self._check_ports()
         self._run.check_running()
+        if self._injector.has_injected:
+            self._injector.released.set()
 
     def _check_ports(self) -> None:
         if self._testbed.host:
             self._testbed.host.check()
 
-    async def _perform(self, step: int) -> None:
-        self._deleted = set()
-        if step:
-            self._run.begin_step()
-            for change in self._plan.steps[step - 1].changes:
-                ref = await self._testbed.user.perform(change, self._check)
-                (self._deleted if change.verb == "delete" else self._applied).add(ref)
+    async def take(self, changes: Sequence[Change], *, patience: float = 0.0, must_change: bool = False) -> list[Ref]:
+        """Begin a step with these changes, and return their objects. Raises StepRefused, and with ``must_change`` also
+        if an update is skipped.
+        """
+        self._begin_step()
+        refs = [await self._make(change, patience) for change in changes]
+        if must_change and any(change.is_skipped for change in changes):
+            raise StepRefused("the edit is not accepted")
+        return refs
 
-    async def _await_state(self, step: int, seconds: float = 0.0) -> Checkpoint:
+    def _begin_step(self) -> None:
+        self._deleted = set()
+        self._run.begin_step()
+
+    async def _make(self, change: Change, patience: float = 0.0) -> Ref:
+        ref = await self._testbed.user.perform(change, self._on_refusal, patience=patience)
+        (self._deleted if change.verb == "delete" else self._applied).add(ref)
+        return ref
+
+    async def _perform(self, step: int) -> None:
+        if step:
+            await self.take(self._plan.steps[step - 1].changes)
+
+    async def await_state(self, step: int, seconds: float = 0.0) -> Checkpoint:
         """Wait until the state is the expected one, or else nothing has happened for the usual quiet or ``seconds``."""
         if self._expectation is None:
-            checkpoint = await self._run.rest(max(seconds, self._plan.settle))
+            is_skipped = step and all(change.is_skipped for change in self._plan.steps[step - 1].changes)
+            checkpoint = await self._run.rest(BRIEF_QUIET if is_skipped else max(seconds, self._plan.settle))
         else:
-            quiet = max(seconds, self._plan.settle, 1.5 * self._expectation.pauses[step])
+            quiet = max(seconds, self._expectation.quiet(step, self._plan.settle))
             checkpoint = await self._run.rest(quiet, lambda checkpoint: not self._differences(step, checkpoint))
         self._check_ports()
         return checkpoint
@@ -136,26 +183,27 @@ class Trial:
 
     async def observe(self, last: int, timeout: float, *, linger: bool = False) -> Observation:
         """Run the steps up to ``last`` undisturbed, or until a deletion is stuck for ``timeout`` seconds. ``linger``
-        waits that long after the last step in any case. Raises CheckError.
+        waits that long after the last step in any case. A derived step that fails ends the run. Raises CheckError.
         """
-        observation = Observation(self._injector.trace)
+        observation = Observation(self.trace, names=self._names)
         async with self._running():
             for step in range(last + 1):
                 try:
                     await self._perform(step)
-                    checkpoint = await self._await_state(step)
+                    checkpoint = await self.await_state(step)
                     if self._expectation is None:
                         observation.idle.append(Idle(self._run.idle_requests, self._run.idle_seconds))
                     if linger and step == last:
                         checkpoint = await self._run.rest(timeout)
                     elif self._is_stuck(checkpoint):
                         await self._run.rest(timeout, lambda later: not self._is_stuck(later))
-                        checkpoint = await self._await_state(step)
+                        checkpoint = await self.await_state(step)
                         self._run.longest_pause += self._plan.settle  # the pause began in the first wait
-                except StepRefused as error:
-                    raise CheckError(await self._refusal(step, error)) from None
-                except OperatorFailed as error:
-                    raise CheckError(f"without any fault, in {self._plan.titles[step]}, {error}") from None
+                except (StepRefused, OperatorFailed) as error:
+                    if not (step and self._plan.steps[step - 1].is_derived):
+                        raise CheckError(await self._explanation(step, error)) from None
+                    observation.failure = str(error).partition("\n")[0]
+                    break
                 observation.add(checkpoint, self._run.longest_pause, self._applied, self._deleted)
                 if step == 0:
                     observation.watches = frozenset(+self._injector.watches)
@@ -169,61 +217,127 @@ class Trial:
     def _is_stuck(self, checkpoint: Checkpoint) -> bool:
         return not self._deleted.isdisjoint(stuck_finalizers(checkpoint))
 
-    async def _refusal(self, step: int, error: StepRefused) -> str:
+    async def _explanation(self, step: int, error: CheckError) -> str:
         text = f"without any fault, in {self._plan.titles[step]}, {error}"
-        if "failed calling webhook" in text:
+        if isinstance(error, StepRefused) and "failed calling webhook" in text:
             text += f"\nThe operator's output ends with:\n{await self._run.output_tail()}"
         return text
 
-    # -- with a fault --
-
-    async def disturb(self, patience: Patience) -> Outcome:
-        """Run the steps with the point's fault, until a state is wrong and stays so."""
-        assert self._point
+    async def refuse(
+        self, forbidden: frozenset[Permission], timeout: float
+    ) -> tuple[set[Permission], list[Difference]]:
+        """Run the steps while requests that need these permissions get a 403. Return the permissions that were asked
+        for, and what went wrong. The first step gets ``timeout``, since a client may retry before it does without.
+        """
         assert self._expectation
-        outcome = Outcome(self._point, "passed", self._injector.trace)
+        self._injector.forbidden = forbidden
+        differences: list[Difference] = []
         async with self._running():
             try:
-                await self._disturb(outcome, self._expectation.baseline, patience)
+                await self.await_state(0)
+                for step in range(1, self._expectation.baseline.steps):
+                    seconds = timeout if step == 1 else 0.0
+                    await self.take(self._plan.steps[step - 1].changes, patience=seconds)
+                    if differences := self._differences(step, await self.await_state(step, seconds)):
+                        break
             except (StepRefused, OperatorFailed) as error:
-                outcome.status = "wrong" if self._injector.has_injected else "undisturbed"
-                outcome.failures.append(Difference("failure", "", type(error).__name__, str(error).partition("\n")[0]))
-        for panic in sorted(self._run.panics - self._expectation.panics) if self._injector.has_injected else ():
-            outcome.status = "wrong"
-            outcome.failures.append(Difference("failure", "", panic, f"the operator panicked: {panic}"))
-        outcome.waited_in = self._waited_in
+                differences = [_failure(error)]
+        return self.trace.refused, differences
+
+    # -- with faults --
+
+    async def disturb(self, points: Sequence[Point], last: int, patience: Patience) -> Outcome:
+        """Run the steps up to ``last`` with the faults of these points, until a state is wrong and stays so.
+
+        The points' steps must not overlap. If the run takes a new course before any fault, the baseline learns it.
+        """
+        outcome = Outcome(self.trace)
+        self._arm(points[0])
+        async with self._running():
+            try:
+                await self._disturb(outcome, list(points[1:]), last, patience)
+            except (StepRefused, OperatorFailed) as error:
+                outcome.failures.append(_failure(error))
+        self._note_injection(outcome)
+        outcome.failures += [
+            Difference.failure(panic, f"the operator panicked: {panic}") for panic in self.new_panics()
+        ]
         outcome.output = await self._run.output_tail()
         return outcome
 
-    async def _disturb(self, outcome: Outcome, baseline: Baseline, patience: Patience) -> None:
-        """Run the steps, and record in ``outcome`` the first one after which the state is wrong."""
-        point = outcome.point
-        for step in range(baseline.steps):
-            outcome.step = step
-            await self._perform(step)
-            if point.fault.startswith("unseen") and step >= point.step and await self._keeps_watch_silent(step, point):
-                continue
-            checkpoint = await self._final_state(step, patience)
-            if point.fault == "stale" and not self._differences(step, checkpoint):
-                checkpoint = await self._restart_on_stale_view(step, point, patience) or checkpoint
-            if self._differences(step, checkpoint):
-                outcome.status = "wrong" if self._injector.has_injected else "undisturbed"
-                outcome.checkpoint = checkpoint
-                if not self._injector.has_injected:
-                    baseline.learn(step, checkpoint)
-                return
-            if step == max(point.step, point.restart) and not self._injector.has_injected:
-                break
-        outcome.status = "passed" if self._injector.has_injected else "not reached"
+    def _arm(self, point: Point | None) -> None:
+        self._point = point
+        self._injector.released.set()
+        self._injector.arm(point)
 
-    async def _final_state(self, step: int, patience: Patience) -> Checkpoint:
+    def _note_injection(self, outcome: Outcome) -> None:
+        if self._point and self._injector.has_injected and self._point not in outcome.injected:
+            outcome.injected.append(self._point)
+
+    async def _disturb(self, outcome: Outcome, later: list[Point], last: int, patience: Patience) -> None:
+        """Run the steps, and record in ``outcome`` the first one after which the state is wrong."""
+        assert self._expectation
+        for step in range(last + 1):
+            outcome.step = step
+            checkpoint = await self._disturbed_step(outcome, patience)
+            if checkpoint is None:
+                continue
+            if self._differences(step, checkpoint):
+                outcome.checkpoint = checkpoint
+                if not outcome.injected:
+                    self._expectation.baseline.learn(step, checkpoint)
+                return
+            if self._point and step >= self._point.last_step:
+                if not self._injector.has_injected:
+                    outcome.unreached.append(self._point)
+                self._arm(later.pop(0) if later else None)
+            has_nothing_to_show = self._point is None and not outcome.injected
+            is_held_up = self._point is not None and outcome.waited_in is not None and self._point.step > step
+            if has_nothing_to_show or is_held_up or self.new_panics():
+                return
+
+    async def _disturbed_step(self, outcome: Outcome, patience: Patience) -> Checkpoint | None:
+        """Take a step, and return the state after it; None if a watch stays silent for the next one."""
+        step = outcome.step
+        point = self._point
+        if step:
+            await self._take_patiently(outcome, patience)
+        is_unseen = point and point.fault.startswith("unseen") and step >= point.step
+        if point and is_unseen and await self._keeps_watch_silent(step, point):
+            return None
+        checkpoint = await self._final_state(outcome, patience)
+        may_restart = point and point.fault == "stale" and not self._differences(step, checkpoint)
+        if point and may_restart and await self._restart_on_stale_view(step, point):
+            return await self._final_state(outcome, patience)
+        return checkpoint
+
+    async def _take_patiently(self, outcome: Outcome, patience: Patience) -> None:
+        """Take a step. After a fault, a refusal gets as much time to end as a wrong state does."""
+        changes = self._plan.steps[outcome.step - 1].changes
+        self._begin_step()
+        for change in changes:
+            try:
+                await self._make(change)
+            except StepRefused as error:
+                if not (seconds := self._patience(outcome, patience, [_failure(error)])):
+                    raise
+                await self._make(change, seconds)
+
+    def _patience(self, outcome: Outcome, patience: Patience, differences: list[Difference]) -> float:
+        self._note_injection(outcome)
+        seconds = patience(outcome.injected[-1], outcome.step, differences) if outcome.injected else 0.0
+        if seconds:
+            outcome.waited_in = outcome.step
+        return seconds
+
+    async def _final_state(self, outcome: Outcome, patience: Patience) -> Checkpoint:
         """Return the state after a step. If it is wrong but could heal, wait for as long as ``patience`` allows."""
-        checkpoint = await self._await_state(step)
-        differences = self._differences(step, checkpoint)
+        checkpoint = await self.await_state(outcome.step)
+        differences = self._differences(outcome.step, checkpoint)
         can_heal = differences and all(difference.can_heal for difference in differences)
-        if self._injector.has_injected and can_heal and (seconds := patience(step, differences)):
-            self._waited_in = step
-            return await self._await_state(step, seconds)
+        if can_heal and (seconds := self._patience(outcome, patience, differences)):
+            checkpoint = await self.await_state(outcome.step, seconds)
+        self._note_injection(outcome)
         return checkpoint
 
     async def _keeps_watch_silent(self, step: int, point: Point) -> bool:
@@ -242,17 +356,17 @@ class Trial:
         injector.released.set()
         return False
 
-    async def _restart_on_stale_view(self, step: int, point: Point, patience: Patience) -> Checkpoint | None:
-        """If it is time, restart the operator onto the point's old view, let it catch up, and return the state."""
+    async def _restart_on_stale_view(self, step: int, point: Point) -> bool:
+        """If it is time, restart the operator onto the point's old view, let it catch up, and return true."""
         injector = self._injector
         if step == point.step and point.action is None:
             injector.view_revision = injector.revision
         if step != point.restart or not injector.view_revision:
-            return None
+            return False
         injector.is_stale = True
         await self._run.restart()
         await self._run.rest(self._plan.settle, lambda _: True)
         await self._run.rest(min(_STALE_QUIET, self._plan.settle))
         injector.is_stale = False
         injector.released.set()
-        return await self._final_state(step, patience)
+        return True

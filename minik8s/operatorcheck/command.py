@@ -9,7 +9,7 @@ import shlex
 import shutil
 import signal
 import sys
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -23,12 +23,13 @@ from minik8s.componentbase.formats.reader import ReadError
 from minik8s.componentbase.host import system
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.operatorcheck import CheckError, _report
+from minik8s.operatorcheck._earlier import read_accepted, read_report
 from minik8s.operatorcheck._explorer import Explorer
 from minik8s.operatorcheck._points import Point
 from minik8s.operatorcheck._search import Display, Limits
 from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._stepfile import ManifestReader, read_objects, read_steps
-from minik8s.operatorcheck._steps import Step, applying, default_steps
+from minik8s.operatorcheck._steps import Step, creating, default_steps, single_edits
 from minik8s.operatorcheck._testbed import Plan
 
 #: What :func:`run` raises if the operator cannot be checked. Their messages are meant for the user.
@@ -55,6 +56,9 @@ class Options(Protocol):
     deployment: str
     namespace: str
     host_network: bool
+    in_cluster: bool
+    accept: str
+    resume: str
     budget: float
     settle: float
     timeout: float
@@ -80,8 +84,7 @@ def run(options: Options, read_manifests: ManifestReader) -> int:
         _check_writable(path, options)
 
     progress = Progress(sys.stderr)
-    for obj in plan.setup.skipped:
-        note = f"leaving out {obj['kind']} {obj['metadata'].get('name')}: the check needs no such add-on"
+    for note in _notes(plan, limits, options):
         progress.note(printable(note))
     display = Display(progress.update, lambda text: progress.done(printable(text)), progress.note)
     explorer = Explorer(plan, limits, display)
@@ -96,6 +99,21 @@ def run(options: Options, read_manifests: ManifestReader) -> int:
     return _exit_code(explorer.result, options)
 
 
+def _notes(plan: Plan, limits: Limits, options: Options) -> Iterator[str]:
+    """Yield what the check does differently from what the input says."""
+    setup = plan.setup
+    for obj in setup.skipped:
+        yield f"leaving out {obj['kind']} {obj['metadata'].get('name')}: the check needs no such add-on"
+    if plan.command and setup.arguments:
+        is_used = setup.takes_arguments(plan.command)
+        verb = "passing the command its Deployment's" if is_used else "the command does not get its Deployment's"
+        yield f"{verb} arguments: {shlex.join(setup.arguments)}"
+    if plan.command and (variables := [name for name in setup.unavailable_variables() if name not in os.environ]):
+        yield f"the command does not get these variables, which only a Pod has: {', '.join(variables)}"
+    if options.resume and limits.earlier is None:
+        yield f"{options.resume} does not exist yet: starting from the beginning"
+
+
 def _plan(options: Options, read_manifests: ManifestReader) -> Plan:
     if not options.apply and not options.steps:
         raise InvalidOptions("name the samples with --apply, or a step file with --steps")
@@ -103,23 +121,25 @@ def _plan(options: Options, read_manifests: ManifestReader) -> Plan:
         raise CheckError(f"{options.words[0]}: there is no such command, or it is not executable")
     if options.host_network and not options.words:
         raise InvalidOptions("--host-network is for a COMMAND; a Deployment's Pod has a network already")
+    if options.in_cluster and not options.words:
+        raise InvalidOptions("--in-cluster is for a COMMAND; a Deployment's Pod has these settings already")
 
     samples = read_objects(options.apply, read_manifests)
-    if options.steps:
-        steps = read_steps(options.steps, read_manifests)
-        if samples:
-            steps.insert(0, Step("create", applying(samples)))
-    else:
-        steps = default_steps(samples)
-
+    steps = read_steps(options.steps, read_manifests) if options.steps else []
     namespace = options.namespace or "default"
     setup = Setup(read_objects(options.setup, read_manifests), namespace, options.deployment)
+    edits = [] if steps else single_edits(samples, setup.objects)
+    if not steps:
+        steps = default_steps(samples, setup.objects)
+    elif samples:
+        steps.insert(0, Step("create", creating(samples)))
+
     if not options.words and setup.deployment is None:
         raise InvalidOptions(
             "name the operator: a command after --, or a Deployment in --setup. If no role is bound to that "
             "Deployment's service account, select it with --deployment"
         )
-    return Plan(setup, steps, options.words, namespace, options.settle, options.host_network)
+    return Plan(setup, steps, options.words, namespace, options.settle, options.host_network, edits, options.in_cluster)
 
 
 def _limits(options: Options, steps: int) -> Limits:
@@ -130,7 +150,15 @@ def _limits(options: Options, steps: int) -> Limits:
         raise InvalidOptions(f"--jobs {options.jobs}: use 1 to {_MAX_JOBS}")
     jobs = options.jobs or min(2 * system.cpu_count(), _MAX_JOBS)
     only = tuple(_parse_point(text, steps) for text in options.only if text != _report.UNDISTURBED)
-    return Limits(jobs, options.budget, options.timeout, options.seed, only if options.only else None)
+    if options.resume and options.only:
+        raise InvalidOptions("--resume and --only both choose the fault points: use one of them")
+    # The first of a series of checks has no report yet to continue.
+    is_first = options.resume == options.json and not os.path.lexists(options.resume)
+    earlier = read_report(options.resume) if options.resume and not is_first else None
+    accepted = read_accepted(options.accept) if options.accept else frozenset()
+    return Limits(
+        jobs, options.budget, options.timeout, options.seed, only if options.only else None, earlier, accepted
+    )
 
 
 def _parse_point(text: str, steps: int) -> Point:
@@ -147,7 +175,8 @@ def _parse_point(text: str, steps: int) -> Point:
 
 def _check_writable(path: str, options: Options) -> None:
     """Raise CheckError now, and not after a long run, if a report cannot be written or would replace another file."""
-    others = [*options.setup, *options.apply, options.steps, *options.words[:1], options.json, options.junit]
+    others = [*options.setup, *options.apply, options.steps, options.accept, *options.words[:1]]
+    others += [options.json, options.junit, options.resume if path == options.junit else ""]
     if sum(os.path.realpath(other) == os.path.realpath(path) for other in filter(None, others)) > 1:
         raise CheckError(f"{path} is named twice: choose another file for the report")
     target = Path(path)
@@ -202,6 +231,8 @@ def _repeat_command(options: Options, only: str) -> str:
     words += [f"--{flag}={getattr(options, flag):g}s" for flag in ("settle", "timeout") if flag in options.given]
     if options.host_network:
         words.append("--host-network")
+    if options.in_cluster:
+        words.append("--in-cluster")
     words.append(f"--only={only}")
     if options.words:
         words += ["--", *options.words]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.operatorcheck._audit import Idle, Observation, lasting_findings, request_findings
+from minik8s.operatorcheck._audit import Idle, Observation, lasting_findings, never_healthy, request_findings
 from minik8s.operatorcheck._checkpoint import Ref
 from minik8s.operatorcheck._injector import Request, Trace
 from minik8s.operatorcheck._points import Occurrence
@@ -40,3 +40,35 @@ def test_requests_while_idle_are_a_hot_loop_by_their_rate_in_every_run(verb, cou
     request = Request(Occurrence(verb, WIDGET), is_write=verb == "update")
     runs = [Observation(Trace(), idle=[Idle([request] * count, 2.5)]) for count in counts]
     assert [finding.category for finding in request_findings(runs, ["its start"])] == categories
+
+
+def condition(name, status):
+    return {"conditions": [{"type": name, "status": status, "reason": "NoSecret"}]}
+
+
+@pytest.mark.parametrize(
+    ("statuses", "complaint"),
+    [
+        ([condition("Ready", "False")] * 2, "Ready=False (NoSecret)"),
+        ([condition("Degraded", "True")] * 2, "Degraded=True (NoSecret)"),
+        ([{"phase": "Failed"}] * 2, "status.phase is Failed"),
+        ([condition("Ready", "False"), condition("Ready", "True")], None),
+        ([{**condition("Ready", "False"), "phase": "Succeeded"}], None),
+        ([condition("Progressing", "False"), {"conditions": "none"}, None], None),
+    ],
+)
+def test_a_sample_is_never_healthy_if_its_status_complains_after_every_step(statuses, complaint):
+    seen = Observation(Trace())
+    for status in statuses:
+        seen.add(state(obj("Widget", "a", apiVersion="x.io/v1", status=status)), 0, [WIDGET], [])
+    assert never_healthy(seen).get(WIDGET) == complaint
+
+
+def test_an_operator_that_only_adds_its_finalizer_does_not_work():
+    def complaints(*written):
+        seen = Observation(Trace(written={WIDGET, *written}))
+        seen.add(state(obj("Widget", "a", {"finalizers": ["x.io/f"]}, apiVersion="x.io/v1")), 0, [WIDGET], [])
+        return list(never_healthy(seen))
+
+    assert complaints() == [WIDGET]
+    assert complaints(Ref.from_object(LOGIN)) == []

@@ -1,6 +1,7 @@
 """The comparison ignores what varies between undisturbed runs, and nothing else."""
 
 import uuid
+from base64 import b64encode
 from collections import Counter
 
 import pytest
@@ -128,3 +129,39 @@ def test_what_the_cluster_adds_to_kube_system_counts_only_if_the_operator_writes
     account = obj("ServiceAccount", "pod-garbage-collector", {"namespace": "kube-system"})
     assert differences([state()], state(account)) == []
     assert differences([state()], state(account, written=[account]))
+
+
+def test_random_values_that_are_always_equal_must_be_equal():
+    def login(password, copy=None):
+        secret = obj("Secret", "server", data={"password": b64encode(password.encode()).decode()})
+        return state(secret, obj("ConfigMap", "client", data={"password": copy or password}))
+
+    usual = [login("first-password"), login("second-password")]
+    assert differences(usual, login("third-password")) == []
+    assert differences(usual, login("third-password", "fourth-password")) == [
+        "ConfigMap ns/client: data.password differs from data.password of Secret ns/server; "
+        "without a fault they are equal"
+    ]
+
+
+@pytest.mark.parametrize("form", ["2030-01-01T00:00:0{}Z", "189345600{}", "hollow-{}", "240.1.0.{}"])
+def test_times_nodes_and_addresses_may_be_equal_by_chance(form):
+    def widget(first, second):
+        return state(obj("Widget", "a", status={"first": form.format(first), "second": form.format(second)}))
+
+    assert differences([widget(1, 1), widget(2, 2)], widget(3, 4)) == []
+
+
+def test_derived_pods_that_every_undisturbed_run_replaces_must_be_replaced():
+    owner = {"ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "s", "controller": True}]}
+    old = obj("Pod", "s-0", owner)
+    replaced = state(obj("Pod", "s-0", owner), before=[old], deleted=[old])
+    kept = state(old, before=[old])
+    assert differences([replaced], kept) == ["Pod ns/s-0 was not replaced, as it is without a fault"]
+    assert differences([replaced, kept], kept) == []
+
+
+@pytest.mark.parametrize("key", ["kopf.zalando.org/create_fn", "x.io/last-handled-configuration", "x.io/touch-dummy"])
+def test_a_frameworks_bookkeeping_is_ignored(key):
+    noted = obj("Widget", "a", {"annotations": {key: "{}"}}, status={"kopf": {"progress": {"retries": 1}}})
+    assert differences([state(obj("Widget", "a"))], state(noted)) == []

@@ -151,6 +151,51 @@ def test_a_command_takes_the_place_of_its_deployment_and_an_interrupt_keeps_the_
     assert not list(check.home.glob(".temporary/*"))
 
 
+@pytest.mark.root
+def test_a_command_gets_its_deployments_arguments_and_its_webhook_may_lag_behind_a_silent_watch(check):
+    objects = deployment_with_webhook()
+    objects[0]["spec"]["template"]["spec"]["containers"][0] |= {"command": ["/manager"], "args": ["in-cluster"]}
+    check.write("deployment.yaml", *objects)
+    manager = check.folder / "manager"
+    manager.write_text(f'#!/bin/sh\ntest "$1" = in-cluster && exec {shlex.join(OPERATOR)} "$1" without-finalizer')
+    manager.chmod(0o755)
+    check.write("steps.yaml", {"steps": [{"delete": "widgets.v1.example.com/a"}, {"apply": "sample.yaml"}]})
+    flags = ["--setup=deployment.yaml", "--steps=steps.yaml", "--only=unseen-until-next:2:DELETED:Widget:a:1"]
+    [point] = check.run(*flags, "--in-cluster", "--", "./manager", code=0)["points"]
+    assert point["status"] == "passed"
+
+
+def test_an_ignored_change_fails_the_check_and_a_refusal_that_the_operator_expects_does_not(check):
+    report = check.run("--timeout=1s", "--only=undisturbed", "--", *OPERATOR, "creates-only", "probes", code=1)
+    errors = [finding["identities"] for finding in report["findings"] if finding["severity"] == "error"]
+    assert errors == [["ignored-change:Widget:spec.replicas"]]
+    warnings = {finding["category"]: finding["details"] for finding in report["findings"]}
+    assert warnings["rbac-refused"] == ["list nodes in the whole cluster"]
+
+
+def test_a_continued_check_explores_the_rest_and_passes_with_an_accepted_finding(check):
+    check.write("steps.yaml", {"steps": [{"patch": "wg/a", "with": {"spec": {"replicas": 2}}}]})
+    (check.folder / "accepted").write_text("field:ConfigMap:NAME:data.initialized")
+    left = [POINTS["not-crash-safe"], "crash:2:patch:ConfigMap:a:1", "lost-reply:1:create:Secret:a:1"]
+    flags = ["--steps=steps.yaml", "--timeout=0.4s", "--budget=1h", "--accept=accepted", "--resume=out.json"]
+    writes = ["1:create:ConfigMap:a", "1:create:ConfigMap:token-*", "1:create:ConfigMap:widgets-system/a"]
+    writes += ["1:patch:ConfigMap:a", "1:patch:Widget:a", "1:patch:Widget/status:a", "2:patch:Widget/status:a"]
+    passed = {f"{fault}:{write}:1" for fault in ("crash", "lost-reply", "error-500") for write in writes} - {*left}
+    points = [{"id": point, "status": "passed" if point in passed else "not run"} for point in [*passed, *left]]
+    check.write("out.json", {"steps": ["1. create: widget/a", "2. patch: wg/a"], "points": points})
+    report = check.run(*flags, "--", *OPERATOR, "not-crash-safe", code=0)
+    assert [finding["point"] for finding in report["findings"] if finding["severity"] == "accepted"] == left[:1]
+    statuses = {point["id"]: point["status"] for point in report["points"]}
+    assert [statuses[point] for point in left] == ["failed", "passed", "passed"]
+    assert f"{len(passed)} of them earlier" in report["summary"]
+
+
+def test_a_patch_that_changes_nothing_is_an_error(check):
+    check.write("steps.yaml", {"steps": [{"patch": "wg/a", "with": {"spec": {"replicas": 1}}}]})
+    check.run("--steps=steps.yaml", "--", *OPERATOR, code=2)
+    assert "the patch of wg/a changes nothing" in check.output
+
+
 @pytest.fixture
 def taken_port():
     with socket.create_server(("127.0.0.1", 0)) as listener:

@@ -4,9 +4,11 @@ import pytest
 
 from minik8s.cli.__main__ import main
 from minik8s.cli.local._operator import _read_manifests
+from minik8s.operatorcheck._earlier import read_accepted
 from minik8s.operatorcheck._sandbox import Root
+from minik8s.operatorcheck._setup import Setup, expanded
 from minik8s.operatorcheck._stepfile import read_steps
-from minik8s.operatorcheck._steps import Target, default_steps, edits
+from minik8s.operatorcheck._steps import Target, creating, default_steps
 
 WIDGET = "{apiVersion: x.io/v1, kind: Widget, metadata: {name: a}}"
 
@@ -41,6 +43,7 @@ def refusal(tmp_path, monkeypatch, capsys):
         ("steps:\n- apply: gone.yaml", 'gone.yaml" does not exist'),
         ("steps:\n- apply: {kind: A}", "an object needs apiVersion and kind"),
         ("steps:\n- delete: a/b\n---\nsteps: []", "a second document"),
+        ("steps:\n- apply: {apiVersion: v1, kind: A, metadata: {name: a, namespace: 1}}", "put it in quotes"),
         ("steps: [", "f.yaml"),
     ],
 )
@@ -62,6 +65,13 @@ def test_a_bad_step_file_is_explained(refusal, text, message):
         ("--apply a.yaml --json ./a.yaml -- true", "named twice"),
         ("--apply a.yaml --junit no/x.xml -- true", "cannot write a report to no/x.xml"),
         ("--apply a.yaml --deployment x -- true", "the setup has no Deployment x"),
+        ("--apply a.yaml --in-cluster", "--in-cluster is for a COMMAND"),
+        ("--apply a.yaml --accept gone -- true", "gone"),
+        ("--apply a.yaml --accept a.yaml -- true", "a.yaml:1: use an identity from a report"),
+        ("--apply a.yaml --accept f.yaml --json f.yaml -- true", "named twice"),
+        ("--apply a.yaml --resume gone -- true", "gone"),
+        ("--apply a.yaml --resume a.yaml --json a.yaml -- true", "not a report that --json has written"),
+        ("--apply a.yaml --resume f.yaml --only undisturbed -- true", "use one of them"),
         ("--apply a.yaml --context prod -- true", "starts clusters of its own"),
     ],
 )
@@ -97,15 +107,50 @@ def test_the_default_steps_leave_what_supports_a_custom_resource():
     assert steps == [["secret/s", "widget/a"], ["widget/a"], ["widget/a"], ["widget/a"]]
 
 
-def test_an_update_prefers_replicas_then_an_image_then_text_and_spares_references():
-    spec = {"secretName": "s", "message": "hi", "pods": [{"image": "r:5/a", "size": 2}], "replicas": 1, "port": 80}
-    assert [(edit["path"], edit["value"]) for edit in edits({"kind": "Widget", "spec": spec})] == [
-        ("/spec/replicas", 2),
-        ("/spec/pods/0/size", 3),
-        ("/spec/pods/0/image", "r:5/a:updated"),
-        ("/spec/message", "hi-updated"),
-        ("/metadata/labels/minik8s.io~1updated", "true"),
+def test_derived_steps_follow_the_four_fixed_ones():
+    spec = {"replicas": 1, "image": "a:1", "tls": False, "storage": "1Gi"}
+    widget = {"apiVersion": "x.io/v1", "kind": "Widget", "metadata": {"name": "a"}, "spec": spec}
+    login = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"key": "k"}}
+    steps = {step.name: step.changes for step in default_steps([login, widget])}
+    assert list(steps) == [
+        *("create", "update", "delete", "create again"),
+        *("scale up", "scale down", "change an image", "resize", "change the other samples", "switch", "switch back"),
     ]
+    assert steps["scale down"][0].undoes is steps["scale up"][0]
+    assert steps["change the other samples"][0].candidates[0].patch() == {"data": {"key": "bmV3aw=="}}
+
+
+def test_kubebuilders_samples_for_two_versions_become_two_objects_with_a_spec():
+    samples = [
+        {"apiVersion": f"x.io/{version}", "kind": "Widget", "metadata": {"name": "sample"}, "spec": None}
+        for version in ("v1", "v2")
+    ]
+    assert [(str(change.target), change.body["spec"]) for change in creating(samples)] == [
+        ("widget/sample", {}),
+        ("widget/sample-v2", {}),
+    ]
+
+
+def test_a_command_without_arguments_gets_those_of_its_container_unless_that_runs_an_interpreter():
+    def setup(*command):
+        variables = [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]
+        container = {"name": "c", "image": "i", "command": list(command), "args": ["-n=$(NS)"], "env": variables}
+        spec = {"template": {"spec": {"containers": [container]}}}
+        return Setup(
+            [{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"}, "spec": spec}], "n", "d"
+        )
+
+    assert setup("/manager", "run").arguments == ["run", "-n=$(NS)"]
+    assert setup("/manager").takes_arguments(["bin/manager"])
+    assert not setup("/manager").takes_arguments(["bin/manager", "-v"])
+    assert not setup("/bin/sh", "-c").takes_arguments(["bin/manager"])
+    assert setup().unavailable_variables() == ["NODE"]
+    assert expanded("$(NS) $$(NS) $(NO)", {"NS": "a"}) == "a $(NS) $(NO)"
+
+
+def test_accepted_findings_may_have_comments(tmp_path):
+    (tmp_path / "accepted").write_text("# known\n\n    missing:Service:NAME  # since 1.2\nfailure:a step is refused\n")
+    assert read_accepted(str(tmp_path / "accepted")) == {"missing:Service:NAME", "failure:a step is refused"}
 
 
 def test_a_file_in_the_operators_root_never_changes_the_machines(tmp_path):

@@ -4,6 +4,7 @@ import pytest
 
 from minik8s.operatorcheck._baseline import Names
 from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._earlier import EarlierReport
 from minik8s.operatorcheck._points import (
     CLASSES,
     Action,
@@ -12,7 +13,10 @@ from minik8s.operatorcheck._points import (
     StepActions,
     all_points,
     common_actions,
+    merged,
+    next_chain,
     schedule,
+    without_code,
 )
 
 CREATE = Action("create", "ClusterRole", "system:a")
@@ -59,3 +63,42 @@ def test_a_repeated_write_does_not_crowd_out_the_others():
 
 def test_the_seed_decides_the_order():
     assert schedule(POINTS, 1) == schedule(POINTS, 1) != schedule(POINTS, 2)
+
+
+def test_equivalent_points_are_merged():
+    pods = [Action("create", "Pod", f"web-{number}") for number in range(4)]
+    statuses = [Action("patch", "Widget/status", "a", number) for number in (1, 2, 3)]
+    patches = [Action("patch", "Secret", "a", number) for number in (1, 2, 3)]
+    events = [Action("ADDED", "Pod", pod.name) for pod in pods]
+    steps = [
+        StepActions([], []),
+        StepActions([*pods, *statuses, *patches], events),
+        StepActions([*pods, DELETE], events, repeats=1),
+    ]
+    points = merged(all_points(steps, stale=False), steps)
+    assert [(point.step, point.action) for point in points if point.fault in ("crash", "unseen")] == [
+        *((1, action) for action in (pods[0], pods[3], statuses[0], statuses[2], *patches, events[0])),
+        (2, DELETE),
+    ]
+
+
+def test_a_run_takes_one_point_for_each_step_and_leaves_room_for_a_long_fault():
+    long = Point("unseen-until-next", 2, Action("DELETED", "Widget", "a"))
+    queue = [long, Point("crash", 3, CREATE), Point("crash", 1, CREATE), Point("lost-reply", 1, CREATE)]
+    assert next_chain(queue, []) == [queue[2], long]
+
+
+def test_points_like_a_wrong_one_wait_until_no_other_is_left():
+    alike = Point("lost-reply", 1, CREATE)
+    novel = Point("crash", 1, DELETE)
+    assert next_chain([alike, novel], [Point("crash", 3, CREATE)]) == [novel]
+    assert next_chain([alike], [Point("crash", 3, CREATE)]) == [alike]
+
+
+def test_a_continued_check_skips_what_passed_under_any_seed_and_begins_with_what_went_wrong():
+    passed, rest, failed = (Point(fault, 1, CREATE) for fault in ("error-503", "crash", "lost-reply"))
+    earlier = EarlierReport(["1. create"], {without_code(passed): "passed", rest: "not run", failed: "failed"})
+    assert earlier.split([passed, rest, failed]) == ({passed: "passed"}, [failed, rest])
+    assert not earlier.obstacle(["1. create"])
+    assert earlier.obstacle(["1. other"])
+    assert EarlierReport([], {passed: "passed"}).obstacle([])

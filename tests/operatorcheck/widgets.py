@@ -1,5 +1,5 @@
 """A small operator that starts quickly, in the manner of a Go one: a cache from a list at resourceVersion 0, a fixed port
-for its webhook, and retries. Its arguments name the bugs to have.
+for its webhook, and retries. Its arguments name the bugs and habits to have.
 
 Each Widget gets a ConfigMap with its replicas, a Secret with a password, a ConfigMap with a generated name, and a
 record in another namespace, which no owner reference can clean up.
@@ -22,6 +22,8 @@ from minik8s.kubeclient import ApiError, Client, Config
 BUGS = set(sys.argv[1:])
 FINALIZER = "example.com/secret"
 RECORDS = "widgets-system"
+#: The Widgets that the watch has shown. The webhook refuses to create one of them.
+KNOWN = set()
 
 
 @contextlib.contextmanager
@@ -44,6 +46,7 @@ class Operator:
         while True:
             listed = await self.widgets.list(resource_version=version)
             version = ""
+            KNOWN.intersection_update(widget["metadata"]["name"] for widget in listed["items"])
             for widget in listed["items"]:
                 await retrying(self.reconcile, widget)
             if "edge-triggered" not in BUGS:
@@ -51,6 +54,7 @@ class Operator:
             with ignoring(410):
                 async for event in self.widgets.watch(resource_version=listed["metadata"]["resourceVersion"]):
                     if event.type == "DELETED":
+                        KNOWN.discard(event.object["metadata"]["name"])
                         await retrying(self.prune_records)
                     elif event.type != "BOOKMARK":
                         await retrying(self.reconcile, event.object)
@@ -63,6 +67,7 @@ class Operator:
 
     async def reconcile(self, widget):
         name = widget["metadata"]["name"]
+        KNOWN.add(name)
         if "trusts-its-cache" not in BUGS or "deletionTimestamp" not in widget["metadata"]:
             widget = await self.widgets.get(name, "default")
         if "deletionTimestamp" in widget["metadata"]:
@@ -71,7 +76,7 @@ class Operator:
             if "stuck" not in BUGS:
                 await self.set_finalizers(widget, [])
             return
-        if not widget["metadata"].get("finalizers"):
+        if not widget["metadata"].get("finalizers") and "without-finalizer" not in BUGS:
             await self.set_finalizers(widget, [FINALIZER])
         await self.create_children(widget)
         status = {"replicas": widget["spec"]["replicas"]}
@@ -102,6 +107,12 @@ class Operator:
             else:
                 await self.maps.create(token, "default")
         data = {"replicas": str(widget["spec"]["replicas"])}
+        if "creates-only" in BUGS:
+            with ignoring(409):
+                await self.maps.create(
+                    {"metadata": {"name": name, "ownerReferences": [owner]}, "data": data}, "default"
+                )
+            return
         with ignoring(409):
             await self.maps.create({"metadata": {"name": name, "ownerReferences": [owner]}}, "default")
             data["initialized"] = "yes"
@@ -127,9 +138,10 @@ async def default_replicas(reader, writer):
     head = (await reader.readuntil(b"\r\n\r\n")).lower()
     review = json.loads(await reader.readexactly(int(head.partition(b"content-length:")[2].split()[0])))
     patch = "W3sib3AiOiJhZGQiLCJwYXRoIjoiL3NwZWMvcmVwbGljYXMiLCJ2YWx1ZSI6MX1d"  # add /spec/replicas 1
+    request = review.pop("request")
     review["response"] = {
-        "uid": review.pop("request")["uid"],
-        "allowed": True,
+        "uid": request["uid"],
+        "allowed": request["name"] not in KNOWN,
         "patchType": "JSONPatch",
         "patch": patch,
     }
@@ -160,7 +172,11 @@ async def main():
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(f"{folder}/tls.crt", f"{folder}/tls.key")
         await asyncio.start_server(default_replicas, "0.0.0.0", 9443, ssl=tls)
-    async with Client(Config.load(), user_agent="widgets") as client:
+    config = Config.in_cluster() if "in-cluster" in BUGS else Config.load()
+    async with Client(config, user_agent="widgets") as client:
+        if "probes" in BUGS:
+            with ignoring(403):
+                await client.resource("v1", "nodes").list()
         if ports := os.environ.get("WEBHOOK_PORTS"):
             await register_url(client, ports)
         await Operator(client).run()

@@ -1,0 +1,183 @@
+"""Tries edits of the samples without any fault, and has :mod:`._transitions` judge them."""
+
+import asyncio
+import contextlib
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+
+from minik8s.operatorcheck import _transitions
+from minik8s.operatorcheck._baseline import Difference
+from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, is_custom
+from minik8s.operatorcheck._edits import Edit
+from minik8s.operatorcheck._harm import generic_name
+from minik8s.operatorcheck._health import complaint
+from minik8s.operatorcheck._rbac import Permission
+from minik8s.operatorcheck._report import Finding
+from minik8s.operatorcheck._run import OperatorFailed
+from minik8s.operatorcheck._steps import Change, StepRefused, Target
+from minik8s.operatorcheck._testbed import Plan, Pool, Testbed
+from minik8s.operatorcheck._transitions import Lag
+from minik8s.operatorcheck._trial import Expectation, Trial
+
+#: These runs mostly wait for quiet, so they are not counted as jobs.
+CONCURRENT_EDITS = 3
+_CREATE_STEP = 1
+
+
+class EditSearch:
+    """Checks the plan's edits. ``samples`` are the objects of its first step, and ``is_healthy`` says of each whether
+    its status had no complaint in the undisturbed runs.
+    """
+
+    def __init__(
+        self, plan: Plan, pool: Pool, expectation: Expectation, is_healthy: dict[Ref, bool], timeout: float
+    ) -> None:
+        self.permissions: set[Permission] = set()
+        self.checked = 0
+        self.refused = 0
+        self._plan = plan
+        self._pool = pool
+        self._expectation = expectation
+        self._is_healthy = is_healthy
+        self._timeout = timeout
+        self._places = asyncio.Semaphore(CONCURRENT_EDITS)
+        self._lags: list[Lag] = []
+        self._without_effect: list[tuple[Ref, Edit]] = []
+        self._failures: dict[str, list[str]] = {}
+
+    async def explore(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            for target, edit in self._plan.edits:
+                tasks.create_task(self._check(target, edit))
+
+    def findings(self) -> Iterator[Finding]:
+        yield from _transitions.findings(self._lags, self._without_effect)
+        for failure, edits in sorted(self._failures.items()):
+            explanation = "It does so without any fault, with each of these values, which the API server accepts:"
+            yield Finding("panic", failure.capitalize(), explanation, edits, identities=[_identity(failure)])
+
+    async def _check(self, target: Target, edit: Edit) -> None:
+        """Check one edit. A lag counts only if a second creation of B leads to the same difference."""
+        async with self._places:
+            attempt = _Attempt(target, edit)
+            try:
+                await self._pool.run(partial(self._create, attempt, undo=edit.is_reversible))
+                if attempt.is_comparable and not attempt.lag:
+                    await self._pool.run(partial(self._change, attempt))
+                if attempt.lag:
+                    await self._confirm(attempt)
+            except StepRefused:
+                self.refused += 1
+                return
+            self.checked += 1
+            if attempt.lag:
+                self._lags.append(attempt.lag)
+
+    async def _confirm(self, attempt: "_Attempt") -> None:
+        assert attempt.lag
+        again = _Attempt(attempt.target, attempt.edit)
+        await self._pool.run(partial(self._create, again, undo=False))
+        attempt.created = [each for each in attempt.created if each in again.created or each.category == "extra"]
+        is_doubtful = attempt.lag.is_doubtful
+        attempt.lag = self._lag(attempt, attempt.changed, is_undo=attempt.lag.is_undo) if again.is_comparable else None
+        if attempt.lag and is_doubtful:
+            attempt.lag = attempt.lag._replace(is_doubtful=True)
+
+    async def _create(self, attempt: "_Attempt", bed: Testbed, *, undo: bool) -> None:
+        """Create the samples with the edit made, and then undo it."""
+        changes = [
+            replace(change, body=attempt.edit.applied_to(change.body)) if change.target == attempt.target else change
+            for change in self._plan.steps[0].changes
+        ]
+        trial = Trial(bed, self._plan, self._expectation)
+        with self._recording(trial, attempt):
+            async with trial.started():
+                refs = await trial.take(changes)
+                attempt.sample = refs[[change.target for change in changes].index(attempt.target)]
+                checkpoint = await trial.rest(self._expectation.quiet(_CREATE_STEP, self._plan.settle))
+                attempt.created = self._differences(checkpoint)
+                is_accepted = not trial.trace.rejected - self._expectation.rejected
+                attempt.is_comparable = (
+                    is_accepted
+                    and not self._complains(attempt, checkpoint)
+                    and _transitions.is_comparable(attempt.edit, attempt.created, self._is_healthy)
+                )
+                if undo and attempt.is_comparable:
+                    with contextlib.suppress(StepRefused):  # the other direction may be allowed
+                        await self._follow(trial, attempt, is_undo=True)
+
+    async def _change(self, attempt: "_Attempt", bed: Testbed) -> None:
+        """Create the samples as they are, and then make the edit."""
+        trial = Trial(bed, self._plan, self._expectation)
+        with self._recording(trial, attempt):
+            async with trial.started():
+                await trial.take(self._plan.steps[0].changes)
+                await trial.await_state(_CREATE_STEP)
+                await self._follow(trial, attempt, is_undo=False)
+                sample = attempt.sample
+                has_effect = _transitions.has_effect([*attempt.created, *attempt.changed], sample)
+                if is_custom(sample.group) and not has_effect and attempt.edit.sort != "remove":
+                    self._without_effect.append((sample, attempt.edit))
+
+    async def _follow(self, trial: Trial, attempt: "_Attempt", *, is_undo: bool) -> None:
+        """Make or undo the edit, and wait until the operator has followed it, or will not."""
+
+        def has_followed(checkpoint: Checkpoint) -> bool:
+            differences = self._differences(checkpoint)
+            is_visible = is_undo or _transitions.has_effect(differences, attempt.sample)
+            return is_visible and not self._lag(attempt, differences, is_undo=is_undo)
+
+        edit = attempt.edit.inverse() if is_undo else attempt.edit
+        await trial.take([Change("update", attempt.target, candidates=[edit])], must_change=True)
+        checkpoint = await trial.rest(self._expectation.quiet(_CREATE_STEP, self._plan.settle), has_followed)
+        found = self._lag(attempt, self._differences(checkpoint), is_undo=is_undo)
+        if found and not found.is_doubtful and _transitions.cause(found) not in map(_transitions.cause, self._lags):
+            checkpoint = await trial.rest(self._timeout, has_followed)
+        attempt.changed = self._differences(checkpoint)
+        attempt.lag = self._lag(attempt, attempt.changed, is_undo=is_undo)
+        if attempt.lag and self._complains(attempt, checkpoint):  # it refuses the change, and says so
+            attempt.lag = attempt.lag._replace(is_doubtful=True)
+
+    @contextlib.contextmanager
+    def _recording(self, trial: Trial, attempt: "_Attempt") -> Iterator[None]:
+        """Record the permissions that a run needed, and whether the operator panicked or kept exiting."""
+        failures = []
+        try:
+            yield
+        except OperatorFailed:
+            attempt.is_comparable = False
+            failures = ["the operator keeps exiting"]
+        finally:
+            self.permissions |= trial.trace.permissions
+        for failure in [f"the operator panics: {panic}" for panic in trial.new_panics()] or failures:
+            line = f"{attempt.target}: {_transitions.describe(attempt.sample, attempt.edit)}"
+            self._failures[failure] = sorted({*self._failures.get(failure, ()), line})
+
+    def _differences(self, checkpoint: Checkpoint) -> list[Difference]:
+        return self._expectation.baseline.differences(_CREATE_STEP, checkpoint)
+
+    def _lag(self, attempt: "_Attempt", changed: Sequence[Difference], *, is_undo: bool) -> Lag | None:
+        samples = self._is_healthy
+        return _transitions.lag(attempt.sample, attempt.edit, attempt.created, changed, samples, is_undo=is_undo)
+
+    def _complains(self, attempt: "_Attempt", checkpoint: Checkpoint) -> bool:
+        version = checkpoint.objects.get(attempt.sample)
+        return version is None or (self._is_healthy[attempt.sample] and bool(complaint(version.obj)))
+
+
+class _Attempt:
+    """What the runs for one edit have shown. ``created`` and ``changed`` are differences from the samples' state."""
+
+    def __init__(self, target: Target, edit: Edit) -> None:
+        self.target = target
+        self.edit = edit
+        self.sample = Ref("", target.kind, target.namespace, target.name)
+        self.created: list[Difference] = []
+        self.changed: list[Difference] = []
+        self.is_comparable = False
+        self.lag: Lag | None = None
+
+
+def _identity(failure: str) -> str:
+    return f"failure:{generic_name(failure.removeprefix('the operator panics: '), ())}"

@@ -1,0 +1,152 @@
+"""Judges a change of a sample from A to B by what creating B does, as Acto does (Gu et al., SOSP 2023).
+
+Every state is given as its differences from the state that creating A leads to, so random values do not count.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from typing import NamedTuple
+
+from minik8s.operatorcheck._audit import OFTEN_KEPT
+from minik8s.operatorcheck._baseline import Difference
+from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._edits import Edit
+from minik8s.operatorcheck._harm import worst_first
+from minik8s.operatorcheck._report import Finding
+
+#: Objects that outlive the spec that they were made for: they hold data, or record what has happened.
+_HISTORY_KINDS = (*OFTEN_KEPT, "ControllerRevision", "Job")
+#: Objects that cannot follow a change.
+_IMMUTABLE_KINDS = ("ControllerRevision", "Job", "PersistentVolume")
+
+
+class Lag(NamedTuple):
+    """The ``differences`` that an ``edit`` of a ``sample`` should have made, or with ``is_undo`` should have removed.
+
+    It is ``doubtful`` if it may well be meant, as with a setting that is only for the first start.
+    """
+
+    sample: Ref
+    edit: Edit
+    is_undo: bool
+    differences: list[Difference]
+    is_doubtful: bool
+
+
+def _effects(differences: Sequence[Difference], samples: Collection[Ref]) -> dict[Hashable, Difference]:
+    """Return the lasting differences in what the operator manages, by a key that leaves out values and new names."""
+    effects: dict[Hashable, Difference] = {}
+    for difference in differences:
+        if difference.ref in samples:
+            continue
+        if difference.category == "extra":
+            effects["extra", difference.kind] = difference
+        elif difference.category == "missing":
+            effects["missing", difference.ref] = difference
+        elif difference.category == "field" and not difference.path.startswith("status."):
+            effects[difference.ref, re.sub(r"\[\d+\]", "[]", difference.path)] = difference
+    return effects
+
+
+def _spec(differences: Sequence[Difference], sample: Ref) -> set[str]:
+    return {each.text for each in differences if each.ref == sample and each.path.startswith(("spec.", "data."))}
+
+
+def has_effect(differences: Sequence[Difference], sample: Ref) -> bool:
+    """Return whether anything differs but the sample's own spec and metadata."""
+    return any(each.ref != sample or each.path.startswith("status.") for each in differences)
+
+
+def is_comparable(edit: Edit, created: Sequence[Difference], samples: Collection[Ref]) -> bool:
+    """Return whether creating B shows what a change to B should do. It does not if the operator stopped short, as when
+    it is paused or rejects B: then it rightly leaves A's objects alone.
+    """
+    effects = _effects(created, samples).values()
+    replaced = {each.kind for each in effects if each.category == "extra"}
+    lacks_objects = any(each.category == "missing" and each.kind not in replaced for each in effects)
+    return not lacks_objects or edit.sort == "scale down" or edit.new is False
+
+
+def lag(
+    sample: Ref,
+    edit: Edit,
+    created: Sequence[Difference],
+    changed: Sequence[Difference],
+    samples: Collection[Ref],
+    *,
+    is_undo: bool,
+) -> Lag | None:
+    """Compare the state after creating B with that after a change from A to B, or with ``is_undo`` from B to A.
+
+    Only what has stayed as it was before the change counts. Anything else may be a trace of the change itself.
+    """
+    if _spec(changed, sample) != (set() if is_undo else _spec(created, sample)):
+        return None  # admission treats a creation and an update differently
+    needed = _effects(created, samples)
+    present = _effects(changed, samples)
+    if is_undo:
+        stale = [each for key, each in needed.items() if key in present and _is_same(each, present[key])]
+    else:
+        stale = [each for key, each in needed.items() if key not in present]
+    obsolete = "extra" if is_undo else "missing"
+    revised = {each.kind for each in needed.values() if each.category not in (obsolete, "field")}
+    lagging = [
+        each
+        for each in stale
+        if each.kind not in _IMMUTABLE_KINDS
+        and not (each.category == obsolete and each.kind in (*_HISTORY_KINDS, *revised))
+    ]
+    if not lagging:
+        return None
+    is_partial = len(stale) < len(needed) and all(each.category == "field" for each in lagging)
+    return Lag(sample, edit, is_undo, worst_first(lagging), is_partial)
+
+
+def _is_same(first: Difference, second: Difference) -> bool:
+    return first.category == "extra" or first.text == second.text
+
+
+def cause(found: Lag) -> tuple[str, str, bool]:
+    """Return a key that is equal for lags with one cause: the operator does not update objects of that kind."""
+    return found.sample.kind, found.differences[0].kind, found.is_doubtful
+
+
+def findings(lags: Sequence[Lag], without_effect: Sequence[tuple[Ref, Edit]]) -> Iterator[Finding]:
+    """Yield a finding for each cause of lags, and one warning for all edits that had no effect."""
+    groups = defaultdict(list)
+    for found in sorted(lags, key=lambda found: (found.sample, found.edit.field, found.is_undo)):
+        groups[cause(found)].append(found)
+    for (kind, managed_kind, is_doubtful), group in groups.items():
+        fields = list(dict.fromkeys(found.edit.field for found in group))
+        explanation = "Without any fault, changing a sample ends in another state than creating it with the new value."
+        if is_doubtful:
+            explanation += " The operator did react, so this may be meant."
+        yield Finding(
+            "ignored-change",
+            f"A change of {', '.join(fields)} in a {kind} does not reach its {managed_kind}",
+            explanation,
+            [line for found in group for line in _lines(found)],
+            is_warning=is_doubtful,
+            identities=[f"ignored-change:{kind}:{field}" for field in fields],
+        )
+    if without_effect:
+        explanation = "Neither creating a sample with this value nor changing it made a difference in the cluster."
+        details = sorted(f"{sample}: {describe(sample, edit)}" for sample, edit in without_effect)
+        yield Finding("no-effect", "Fields that have no effect", explanation, details, is_warning=True)
+
+
+def describe(sample: Ref, edit: Edit) -> str:
+    return f"{edit.field} changed" if sample.kind == "Secret" else str(edit)
+
+
+def _lines(found: Lag) -> Iterator[str]:
+    edit = describe(found.sample, found.edit)
+    for difference in found.differences:
+        if found.is_undo:
+            yield f"created with {edit}, and then changed to the sample: {difference.text}"
+        elif difference.category == "field":
+            yield f"only if created with {edit}: {difference.text}"
+        else:
+            verb = "lacks" if difference.category == "extra" else "keeps"
+            yield f"after the change {edit}, the cluster {verb} {difference.ref}"

@@ -1,0 +1,66 @@
+"""Changing a sample from A to B must end as creating B does, but for what is rightly left of A."""
+
+from minik8s.operatorcheck._baseline import Baseline
+from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._edits import Edit
+from minik8s.operatorcheck._transitions import findings, has_effect, is_comparable, lag
+from tests.operatorcheck.test_baseline import obj, state
+
+SAMPLE = Ref("", "Widget", "ns", "a")
+IMAGE = Edit("image", ("spec", "image"), "a", "b")
+
+
+def workload(image="a", **more):
+    return obj("StatefulSet", "a", spec={"image": image, **more})
+
+
+A = [workload(), obj("Service", "a"), obj("PersistentVolumeClaim", "data"), obj("ConfigMap", "config-aaa")]
+
+
+def from_a(*objects, value="b"):
+    baseline = Baseline([[state(obj("Widget", "a", spec={"image": "a"}), *A)]])
+    return baseline.differences(0, state(obj("Widget", "a", spec={"image": value}), *objects))
+
+
+def judged(created, changed, *, is_undo=False):
+    return lag(SAMPLE, IMAGE, from_a(*created), from_a(*changed, value="ba"[is_undo]), [SAMPLE], is_undo=is_undo)
+
+
+def test_a_field_that_only_a_creation_reads_is_a_finding_in_either_direction():
+    b = [workload("b"), *A[1:]]
+    assert judged(b, b) is None
+    assert judged(b, A, is_undo=True) is None
+    [finding] = findings([judged(b, A), judged(b, b, is_undo=True)], [])
+    assert finding.summary == "A change of spec.image in a Widget does not reach its StatefulSet"
+    assert finding.identities == ["ignored-change:Widget:spec.image"]
+    assert not finding.is_warning
+
+
+def test_a_trace_of_the_change_itself_is_no_lag():
+    assert judged([workload("b"), *A[1:]], [workload("b", restarted="now"), *A[1:]]) is None
+
+
+def test_a_change_that_arrives_in_part_is_only_a_warning():
+    assert judged([workload("b", bootstrap="b"), *A[1:]], [workload("b"), *A[1:]]).is_doubtful
+
+
+def test_an_object_must_go_with_its_feature_unless_it_holds_data_or_is_an_old_revision():
+    assert [each.kind for each in judged([A[0], A[3]], A).differences] == ["Service"]
+    revision = obj("ConfigMap", "config-bbb")
+    assert judged([*A[:3], revision], [*A, revision]) is None
+    assert judged([*A[:3], revision], [*A, revision], is_undo=True) is None
+    assert judged([*A, obj("Ingress", "a")], [*A, obj("Ingress", "a")], is_undo=True)
+
+
+def test_nothing_is_concluded_if_admission_gave_the_two_samples_different_specs():
+    assert lag(SAMPLE, IMAGE, from_a(workload("c"), *A[1:], value="c"), from_a(*A), [SAMPLE], is_undo=False) is None
+
+
+def test_an_operator_that_stops_short_with_the_new_value_gives_no_standard():
+    assert not is_comparable(Edit("switch", ("spec", "paused"), None, True), from_a(), [SAMPLE])
+    assert is_comparable(Edit("switch", ("spec", "expose"), True, False), from_a(A[0]), [SAMPLE])
+
+
+def test_the_samples_own_spec_is_no_effect():
+    assert not has_effect(from_a(*A), SAMPLE)
+    assert has_effect(from_a(workload("b"), *A[1:]), SAMPLE)
