@@ -125,7 +125,26 @@ class Cgroups:
         controllers_by_mount: dict[str, list[str]] = {}
         for controller, mount in self.hierarchies.mounts.items():
             controllers_by_mount.setdefault(mount, []).append(controller)
-        return [(",".join(names), "cgroup", ",".join(names)) for names in controllers_by_mount.values()]
+        options = [",".join(names) for names in controllers_by_mount.values()]
+        options += self._unlimited().values()
+        return [(each.removeprefix("name="), "cgroup", each) for each in options]
+
+    def _unlimited(self) -> dict[str, str]:
+        """Return the mount options of the writable v1 hierarchies in which no limit is set, by mount point.
+
+        As under runc, a container has a cgroup in these too. A JVM that misses ``cpuset`` ignores all its limits.
+        """
+        if not self.hierarchies.others:
+            return {}
+        membership = Path("/proc/self/cgroup").read_text(encoding="utf-8", errors="surrogateescape")
+        options = [line.split(":")[1] for line in membership.splitlines()]
+        by_names = {frozenset(each.removeprefix("name=").split(",")): each for each in options}
+        found = {}
+        for mount in self.hierarchies.others:
+            names = frozenset(os.path.basename(mount).split(","))
+            if names in by_names and os.access(mount, os.W_OK):
+                found[mount] = by_names.pop(names)
+        return found
 
     def limit_devices(self, path: str, extra_rules: Sequence[devices.Rule] = ()) -> bool:
         """Restrict an empty cgroup to the default devices plus ``extra_rules``.
@@ -160,8 +179,8 @@ class Cgroups:
     def create(self, path: str, resources: LinuxResources) -> list[str]:
         """Create a cgroup with its limits, and return the directories that the container's first process must join."""
         directories = self.directories(path)
-        blkio_mounts = [mount for mount in self.hierarchies.others if mount.endswith("/blkio")]  # v1, for the metrics
-        directories += [f"{mount}/{self.root}/{path}" for mount in blkio_mounts if os.access(mount, os.W_OK)]
+        unlimited = self._unlimited()
+        directories += [f"{mount}/{self.root}/{path}" for mount in unlimited]
         try:
             for directory in directories:
                 try:
@@ -170,10 +189,12 @@ class Cgroups:
                     os.makedirs(directory, exist_ok=True)
             if self.hierarchies.version == 2:
                 self._delegate(path)
+            if cpuset_mount := cpusets.mounted(unlimited):
+                cpusets.create(cpuset_mount, f"{self.root}/{path}")
             directories += self.update(path, resources)
         except OSError as error:
             raise RuntimeServiceError(f"cgroup {path}: {error.strerror} ({error.filename})") from error
-        return directories
+        return list(dict.fromkeys(directories))
 
     def create_for_pod(self, path: str, config: PodSandboxConfig) -> None:
         """Create the cgroup above a pod's containers, with the limits that they share."""

@@ -1,7 +1,6 @@
-"""Pins containers to CPUs under cgroup v1.
+"""Creates cpuset cgroups and pins containers to CPUs under cgroup v1.
 
-In v1, every ancestor of a cpuset cgroup must be initialised before a process can join it, so one is created only for
-containers that specify CPUs.
+In v1, a cpuset cgroup and all its ancestors must be given CPUs and memory nodes before a process can join it.
 """
 
 import os
@@ -11,11 +10,8 @@ from pathlib import Path
 _INHERITED_FILES = ("cpuset.mems", "cpuset.cpus")
 
 
-def limit(hierarchy: str, path: str, cpus: str, processes: Collection[int] = ()) -> str:
-    """Create the cpuset cgroup ``path`` with ``cpus``, move ``processes`` into it and return its directory.
-
-    Raises OSError.
-    """
+def create(hierarchy: str, path: str) -> Path:
+    """Create the cpuset cgroup ``path`` with its parent's CPUs, unless it has some. Raises OSError."""
     directory = Path(hierarchy)
     for part in path.split("/"):
         parent = directory
@@ -24,6 +20,15 @@ def limit(hierarchy: str, path: str, cpus: str, processes: Collection[int] = ())
         for name in _INHERITED_FILES:
             if not (directory / name).read_text().strip():
                 (directory / name).write_text((parent / name).read_text())
+    return directory
+
+
+def limit(hierarchy: str, path: str, cpus: str, processes: Collection[int] = ()) -> str:
+    """Create the cpuset cgroup ``path`` with ``cpus``, move ``processes`` into it and return its directory.
+
+    Raises OSError.
+    """
+    directory = create(hierarchy, path)
     (directory / "cpuset.cpus").write_text(cpus)
     members = (directory / "cgroup.procs").read_text().split()
     for process in processes:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import Mount, NamespaceMode, SecurityContext
+from minik8s.kubelet.cri.api import LinuxResources, Mount, NamespaceMode, SecurityContext
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.remote import purge as remote
 from minik8s.kubelet.images.__main__ import main as images
@@ -31,6 +31,11 @@ def cases(volume):
         "files": (listing % "/tmp /root /home /srv /var /data /missing" + "; stat -c '%a %u' /; cat /srv/version", {}),
         "times": ("stat -c '%n %Y %h' /data/seed /data/link /srv/link /srv/replaced/new", {}),
         "devices": ("ls /dev; for f in /dev/pts /dev/shm /dev/null /dev/tty; do stat -c '%n %a %u' $f; done", {}),
+        "cgroups": (
+            "cd /sys/fs/cgroup; ls -d */ .; grep -s . cpuset/cpuset.cpus freezer/freezer.state "
+            "memory/memory.limit_in_bytes cpu/cpu.cfs_quota_us memory.max cpu.max; nproc",
+            {"resources": LinuxResources(cpu_period=100_000, cpu_quota=50_000, memory_limit_in_bytes=64 << 20)},
+        ),
         "terminal": ("stat -c '%F %t' /dev/console; echo $TERM", {"tty": True}),
         "root": (f"id; {CAPABILITIES}; env | grep -v HOSTNAME | sort", {}),
         "user": (f"id; {CAPABILITIES}; echo $HOME", {"security": SecurityContext(run_as_username="app")}),
