@@ -61,6 +61,7 @@ from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.resize.resizer import Resizer
+from minik8s.kubelet.server import _cri
 from minik8s.kubelet.server.server import KubeletServer
 from minik8s.kubelet.shutdown.phases import periods
 from minik8s.kubelet.shutdown.server import ShutdownServer
@@ -355,6 +356,8 @@ class Kubelet:
         dispatcher.follow(self.static)
         await self.registration.update_runtime_status()
         loops = [self.cache.run(), self.evictions.run(self.workers), shutdown_server.run(self.layout.shutdown_socket)]
+        if runtime_name == "native":  # any other has a socket of its own
+            loops.append(_cri.serve(self.layout.cri_socket, self.runtime, self.images))
         if self.cpus is not None:
             loops.append(self.cpus.run())
         if self.shutdown is not None:

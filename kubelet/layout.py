@@ -28,6 +28,7 @@ class Layout:
         self.csi = self.root / "plugins" / "kubernetes.io" / "csi"  # staged CSI volumes
         self.devices = self.root / "dra_manager_state"  # the checkpoint of prepared DRA claims
         self.shutdown_socket = self.root / "shutdown.sock"  # where mk8s down asks for the pods to be stopped
+        self.cri_socket = self.root / "cri.sock"  # where crictl reaches the native runtime
         self.seccomp = self.root / "seccomp"  # localhostProfile files, installed by the administrator
 
     def make(self) -> None:

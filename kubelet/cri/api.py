@@ -261,7 +261,7 @@ class ContainerStatus(Container):
 class LogLimits:
     """The maximum size of a container's log file, and the number of files to keep.
 
-    The runtime writes the log and therefore also rotates it: there is no ``ReopenContainerLog``.
+    The runtime writes the log and therefore also rotates it: the kubelet calls no ``ReopenContainerLog``.
     """
 
     max_size: int = 10 << 20  # bytes

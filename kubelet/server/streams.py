@@ -45,7 +45,7 @@ def exec(kubelet: Host) -> Handler:
         async def open_session(options: StreamOptions) -> ExecSession:
             return await kubelet.runtime.exec(container_id, command, stdin=options.stdin, tty=options.tty)
 
-        return await _serve_session(request, options, open_session)
+        return await serve_session(request, options, open_session)
 
     return handler
 
@@ -61,7 +61,7 @@ def attach(kubelet: Host) -> Handler:
         async def open_session(options: StreamOptions) -> ExecSession:
             return await kubelet.runtime.attach(container_id, stdin=options.stdin, tty=options.tty)
 
-        return await _serve_session(request, options, open_session, exit_code=False)
+        return await serve_session(request, options, open_session, exit_code=False)
 
     return handler
 
@@ -82,7 +82,7 @@ def port_forward(kubelet: Host) -> Handler:
         async def connect(port: int) -> Any:
             return await kubelet.runtime.port_forward(ready[0].id, port)
 
-        return await _serve_ports(request, connect)
+        return await serve_ports(request, connect)
 
     return handler
 
@@ -150,7 +150,7 @@ def _no_protocol(offered: list[str], supported: Iterable[str]) -> RequestError:
 # --- exec and attach --------------------------------------------------------------------------------------------
 
 
-async def _serve_session(
+async def serve_session(
     request: Request, options: StreamOptions, open_session: OpenSession, *, exit_code: bool = True
 ) -> Response:
     """Negotiate a protocol, upgrade the connection, and run an exec or attach session on it to its end."""
@@ -205,7 +205,7 @@ async def _run_session(
 # --- port-forward -----------------------------------------------------------------------------------------------
 
 
-async def _serve_ports(request: Request, connect: portforward.Connect) -> Response:
+async def serve_ports(request: Request, connect: portforward.Connect) -> Response:
     """Upgrade the connection to SPDY, to SPDY over WebSocket or to WebSocket channels, and forward until it closes."""
     upgrade = _upgrade(request)
     if upgrade == "spdy/3.1":

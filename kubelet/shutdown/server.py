@@ -10,7 +10,6 @@ connection open until it has stopped the kubelet. If it closes it earlier, the k
 import asyncio
 import contextlib
 import logging
-import os
 import signal
 import socket
 from collections.abc import Callable
@@ -19,6 +18,7 @@ from pathlib import Path
 import orjson
 
 from minik8s.componentbase.world import current_world
+from minik8s.kubelet import _unixsocket
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.cri.api import ContainerStatus, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
@@ -59,7 +59,7 @@ class ShutdownServer:
         """Serve until cancelled. Raises ConnectionAbortedError if the client leaves after the pods were stopped."""
         with socket.socket(socket.AF_UNIX) as listener:
             try:
-                _listen(listener, path)
+                _unixsocket.listen(listener, path)
             except OSError as error:
                 log.error("cannot listen on %s: %s; mk8s down will kill pods without SIGTERM", path, error.strerror)
                 await asyncio.Event().wait()
@@ -149,15 +149,3 @@ class ShutdownServer:
 
 def _pod_name(container: ContainerStatus) -> str:
     return f"{container.labels.get(labels.POD_NAMESPACE)}/{container.labels.get(labels.POD_NAME)}"
-
-
-def _listen(listener: socket.socket, path: Path) -> None:
-    path.unlink(missing_ok=True)
-    folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        listener.bind(f"/proc/self/fd/{folder}/{path.name}")  # however long the path is
-    finally:
-        os.close(folder)
-    path.chmod(0o600)
-    listener.listen()
-    listener.setblocking(False)

@@ -28,6 +28,7 @@ class NativeImages:
 
     def __init__(self, store: ImageStore, runtime_mode: "RuntimeMode") -> None:
         self._store = store
+        self.directory = store.layers.parent
         self._runtime_mode = runtime_mode
         self._host = HostLayer(store.host_layers)
         self._host_base_layer = HostLayer(store.layers, HOST_LAYER)

@@ -106,6 +106,7 @@ def purge(root_dir: str, *, keep_data: bool = False) -> list[str]:
     # Monitors die first and take their containers with them (PR_SET_PDEATHSIG); then what is left in the cgroups.
     problems = _kill_processes(state_dir)
     problems += _remove_cgroups(root_dir)
+    Path(root_dir, "cri.sock").unlink(missing_ok=True)
     for container in Path(state_dir, "containers").glob("*"):
         Path(default_store(root_dir), "in-use", container.name).unlink(missing_ok=True)
     if not keep_data:

@@ -17,6 +17,7 @@ from minik8s.kubelet.cri.native.containers import Containers
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.places import default_store
+from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.session import Session, pipes
 from minik8s.kubelet.cri.portforward import connect
@@ -51,6 +52,7 @@ class NativeRuntime:
         self._node = node
         self._pod_cidr = pod_cidr
         self._cni = cni
+        self.image_directory = images.directory
         self._sandboxes = Sandboxes(node)
         self._containers = Containers(node, images, self._sandboxes)
 
@@ -147,6 +149,9 @@ class NativeRuntime:
     async def list_pod_sandbox(self) -> list[api.PodSandbox]:
         return self._sandboxes.all()
 
+    def sandbox_record(self, pod_sandbox_id: str) -> Sandbox:
+        return self._sandboxes.get(pod_sandbox_id)
+
     # Containers
 
     async def create_container(
@@ -175,6 +180,13 @@ class NativeRuntime:
 
     async def update_container_resources(self, container_id: str, resources: api.LinuxResources) -> None:
         self._containers.update(container_id, resources)
+
+    async def reopen_container_log(self, container_id: str) -> None:
+        """Have a running container's monitor open its log again, after someone has renamed it."""
+        await self._containers.running(container_id).request("reopen_log")
+
+    def container_record(self, container_id: str) -> ContainerRecord:
+        return self._containers.get(container_id)
 
     async def container_pid(self, container_id: str) -> int:
         """Return the pid of a container's main process; 0 if it is not running."""

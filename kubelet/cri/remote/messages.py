@@ -77,6 +77,18 @@ def resources(limits: api.LinuxResources) -> Any:
     )
 
 
+def mount(config: api.Mount) -> Any:
+    return pb.Mount(
+        container_path=config.container_path,
+        host_path=config.host_path,
+        readonly=config.readonly,
+        propagation=f"PROPAGATION_{config.propagation}",
+        image=pb.ImageSpec(image=config.image) if config.image else None,
+        image_sub_path=config.image_sub_path,
+        recursive_read_only=config.recursive_read_only,
+    )
+
+
 def profile(text: str) -> Any:
     """Convert ``runtime/default``, ``unconfined`` (or "") or ``localhost/<ref>`` to a ``SecurityProfile`` message."""
     if text == "runtime/default":
@@ -162,18 +174,7 @@ def container_config(
         args=config.args,
         working_dir=config.working_dir,
         envs=[pb.KeyValue(key=key, value=value.encode(errors="surrogateescape")) for key, value in config.envs],
-        mounts=[
-            pb.Mount(
-                container_path=mount.container_path,
-                host_path=mount.host_path,
-                readonly=mount.readonly,
-                propagation=f"PROPAGATION_{mount.propagation}",
-                image=pb.ImageSpec(image=mount.image) if mount.image else None,
-                image_sub_path=mount.image_sub_path,
-                recursive_read_only=mount.recursive_read_only,
-            )
-            for mount in config.mounts
-        ],
+        mounts=[mount(each) for each in config.mounts],
         devices=[
             pb.Device(container_path=d.container_path, host_path=d.host_path, permissions=d.permissions)
             for d in config.devices

@@ -24,9 +24,10 @@ class RotatingFile:
         self._max_files = max_files
         self._fd = -1
         self._size = 0
-        self._open()
+        self.open()
 
-    def _open(self) -> None:
+    def open(self) -> None:
+        """Open the file that is at the path now, creating it if needed."""
         flags = posix.O_WRONLY | posix.O_CREAT | posix.O_APPEND | posix.O_CLOEXEC
         fd = posix.open(self._path, flags, 0o640)
         self.close()
@@ -53,7 +54,7 @@ class RotatingFile:
 
     def _rotate(self) -> None:
         put_aside(self._path, self._max_files)
-        self._open()
+        self.open()
 
 
 def put_aside(path: str, max_files: int) -> str:
@@ -104,6 +105,10 @@ class LogFile:
             entries += (stamp, b" P ", rest[start : start + MAX_LINE], b"\n")
         self._unfinished[stream] = rest[full_parts_end:]
         self._file.append(b"".join(entries))
+
+    def reopen(self) -> None:
+        if self._file is not None:
+            self._file.open()
 
     def finish(self, stream: str) -> None:
         """Flush a closed stream's incomplete line as a partial (``P``) entry, as containerd does."""

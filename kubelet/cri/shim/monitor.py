@@ -319,6 +319,10 @@ class Monitor:
                 self._kill_remaining_processes()
         self._send(client, {"id": message["id"]})
 
+    def _op_reopen_log(self, client: Any, message: dict[str, Any], fds: list[int]) -> None:
+        self.log.reopen()
+        self._send(client, {"id": message["id"]})
+
     def _op_attach(self, client: Any, message: dict[str, Any], fds: list[int]) -> None:
         streams = ("stdout",) if self.master >= 0 else ("stdout", "stderr")
         for stream, fd in zip(streams, list(fds), strict=False):
