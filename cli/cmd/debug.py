@@ -5,9 +5,11 @@ Upstream: ``kubectl/pkg/cmd/debug``.
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import random
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
@@ -172,6 +174,9 @@ async def _debug_node(session: Session, options: DebugOptions, node: Object, com
     options.container = options.container or "debugger"
     if not options.quiet:
         print(f"Creating debugging pod {pod_name} with container {options.container} on node {name}.", file=sys.stderr)
+    if _has_this_machines_files(node):
+        warning = f"{name} shares this machine's files: what you change below /host is changed on this machine"
+        print(f"Warning: {warning}", file=sys.stderr)
     container = _container(options, options.container, command)
     container["volumeMounts"] = [{"name": "host-root", "mountPath": "/host"}]
     spec = {
@@ -187,6 +192,20 @@ async def _debug_node(session: Session, options: DebugOptions, node: Object, com
     meta = {"name": pod_name, "labels": {"app.kubernetes.io/managed-by": "kubectl-debug"}}
     debug_pod = {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec}
     return await session.client.resource("v1", "pods").create(debug_pod, session.namespace)
+
+
+def _has_this_machines_files(node: Object) -> bool:
+    """Return whether a node runs on this kernel and, unlike a node of kind, has no machine id of its own."""
+    info = (node.get("status") or {}).get("nodeInfo") or {}
+    is_on_this_kernel = info.get("bootID") and info["bootID"] == _read_id("/proc/sys/kernel/random/boot_id")
+    machine_ids = ("", _read_id("/etc/machine-id"), _read_id("/var/lib/dbus/machine-id"))
+    return bool(is_on_this_kernel) and info.get("machineID", "") in machine_ids
+
+
+def _read_id(path: str) -> str:
+    with contextlib.suppress(OSError):
+        return Path(path).read_text().strip()
+    return ""
 
 
 async def _attach_when_started(session: Session, options: DebugOptions, pod: Object) -> int:

@@ -69,6 +69,17 @@ def initializing(state):
     return pod(spec={"initContainers": [{"name": "wait"}]}, status=status)
 
 
+def on_one_machine(second_machine_id):
+    cluster = []
+    for name, node_name, machine_id in (("web", "node-1", "one"), ("other", "node-2", second_machine_id)):
+        options = mounting(hostPath={"path": "/mnt/data"})
+        options["spec"]["nodeName"] = node_name
+        host = node(node_name)
+        host["status"]["nodeInfo"] = {"bootID": "boot", "machineID": machine_id}
+        cluster += [pod(name=name, **options), host]
+    return cluster
+
+
 def with_password(word):
     client = crashed("WRONGPASS invalid password", env=env(DB_HOST="db", DB_PASSWORD=("secret", "client", "word")))
     server = app("db", env=env(PASSWORD=("secret", "server", "word")))
@@ -263,6 +274,7 @@ CASES = {
     "read_only": (
         lambda on: crashed("mkdir /var/x: Read-only file system", securityContext={"readOnlyRootFilesystem": on}),
         True, False, "Mount an emptyDir volume for /var/x"),
+    "shared_host_path": (on_one_machine, "one", "two", "shares the hostPath /mnt/data with pod/other on node-2"),
     "sub_path": (
         lambda key: [crashed(**mounting(mount={"subPath": key})), FILES], "app.cnf", "app.conf",
         "subPath app.cnf is not in"),

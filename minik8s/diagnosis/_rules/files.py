@@ -4,17 +4,21 @@ import posixpath
 import re
 from typing import Any
 
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts import logs, podspec
 from minik8s.diagnosis._facts.containers import Container
-from minik8s.diagnosis._rules.evidence import Seen, seen
+from minik8s.diagnosis._rules.evidence import HINT, Seen, seen
 from minik8s.diagnosis._rules.programs import TOKEN_DIRECTORY, spec_weight
 from minik8s.diagnosis._rules.table import advises, refinement, says, shows
+from minik8s.diagnosis.model import Ref
 
 _EXEC = re.compile(r"\bexec[: ]")
 _FILE_VOLUMES = ("configMap", "secret", "projected", "downwardAPI")
 _NOT_FOUND = r"no such file|(sh|line \d+): .*: not found|(command|file) not found|ENOENT|nonexistent"
 _NOT_FOUND += r"|/\S+ (does not exist|not found|is missing)"
+#: Paths that every node has for itself, or that hold no data of pods.
+_NOT_DATA = re.compile(r"/(proc|sys|dev|var/log|var/lib/kubelet|run/xtables\.lock)(/|$)")
 _DENIED = "permission denied|EACCES|operation not permitted"
 
 
@@ -227,3 +231,46 @@ def no_space(it: Container) -> Seen:
     if line := it.line("no space left on device|ENOSPC|bus error|disk quota exceeded"):
         mount = it.mount_of(logs.last_path(line))
         yield seen(is_shared=not mount and bool(re.search("(?i)/dev/shm|bus error", line)), mount=mount, log=[line])
+
+
+def _written_host_paths(pod: Object, containers: list[Object]) -> set[str]:
+    """Return the hostPath directories and files that some containers of a pod may write data to."""
+    volumes = {each["name"]: each["hostPath"] for each in pod["spec"].get("volumes") or () if "hostPath" in each}
+    paths = set()
+    for container in containers:
+        for mount in container.get("volumeMounts") or ():
+            volume = volumes.get(mount["name"])
+            is_shared = not mount.get("readOnly") and not mount.get("subPathExpr")  # that usually names the pod
+            if volume and is_shared and not volume.get("type", "").endswith(("Socket", "Device")):
+                paths.add(posixpath.normpath(posixpath.join(volume["path"], mount.get("subPath", ""))))
+    return {path for path in paths if path != "/" and not _NOT_DATA.match(path)}
+
+
+def _file_system_of(it: Container, pod: Object) -> tuple[str, str] | None:
+    """Return what identifies the files of a pod's node: nodes that share a kernel and a machine id share them too."""
+    node = it.facts.get(Ref("Node", pod["spec"].get("nodeName", ""))) or {}
+    info = (node.get("status") or {}).get("nodeInfo") or {}
+    return (info["bootID"], info.get("machineID", "")) if info.get("bootID") else None
+
+
+@refinement("SharedHostPath")
+@says("it shares the hostPath {path} with {others} on {other_nodes}, which is the same machine as {node}")
+@shows("on separate machines, each node would have a {path} of its own")
+@advises("Unless extraMounts already maps it to a directory for each node, do that, or use a claim or an emptyDir.")
+def shared_host_path(it: Container) -> Seen:
+    """Pods on two nodes of one machine write to the same hostPath."""
+    node = it.obj["spec"].get("nodeName")
+    for path in sorted(_written_host_paths(it.obj, [it.spec])):
+        file_system = _file_system_of(it, it.obj)
+        others = [
+            pod
+            for pod in (it.facts.widest("Pod", meta.namespace(it.obj)) if file_system else ())
+            if podspec.is_active(pod)
+            and pod["spec"].get("nodeName") != node
+            and path in _written_host_paths(pod, list(podspec.specs(pod)))
+            and _file_system_of(it, pod) == file_system
+        ]
+        if others:
+            nodes = [pod["spec"]["nodeName"] for pod in others]
+            field = it.field("volumeMounts")
+            yield seen(None, HINT, field=field, path=path, others=others, node=node, other_nodes=nodes)
