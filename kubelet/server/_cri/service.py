@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 import orjson
 from google.protobuf.message import DecodeError
 
+from minik8s.componentbase.process import first_failure
 from minik8s.etcd_raft.grpc.server import Server, ServerConnection, ServerStream, Unary
 from minik8s.etcd_raft.grpc.status import Code, RpcError
 from minik8s.kubelet.cri import api
@@ -38,12 +39,18 @@ async def run(listener: socket.socket, runtime: api.RuntimeService, images: api.
     streaming = StreamingServer()
     methods = _methods(RuntimeService(runtime, streaming)) | _methods(ImageService(images, runtime.image_directory))
     server = Server(methods, max_message=_MAX_MESSAGE)
-    accepting = await asyncio.get_running_loop().create_unix_server(lambda: ServerConnection(server), sock=listener)
     try:
-        await streaming.run()
+        await first_failure(streaming.run(), _accept(listener, server))
     finally:
-        accepting.close()
         await server.stop(0)
+
+
+async def _accept(listener: socket.socket, server: Server) -> None:
+    # Not create_unix_server, which looks at the socket's path: that led through a descriptor which is closed by now.
+    loop = asyncio.get_running_loop()
+    while True:
+        client, _ = await loop.sock_accept(listener)
+        await loop.connect_accepted_socket(lambda: ServerConnection(server), client)
 
 
 def _methods(service: object) -> dict[str, Unary]:
