@@ -53,7 +53,7 @@ def main(argv: list[str]) -> int:
     try:
         home = Home(selection.cluster(options.name))
         spec = _load_running(home, node)
-        pins = _pinned_namespaces(spec, node)
+        pins = _pinned_namespaces(spec, home, node)
         endpoint = _cri_endpoint(spec, home, node)
         _enter(pins or _namespaces_of_process(home, node), node, "/root" if pins else os.getcwd())
     except ClusterError as error:
@@ -81,12 +81,19 @@ def _load_running(home: Home, node: str) -> Spec:
     return spec
 
 
-def _pinned_namespaces(spec: Spec, node: str) -> dict[str, str]:
+def _pinned_namespaces(spec: Spec, home: Home, node: str) -> dict[str, str]:
     """Return the namespaces, by kind, of a node that has its own files; none for any other. They need no kubelet."""
     if "layout" not in spec.settings:
         return {}
     name = spec.namespace(node)
-    return {"net": f"/run/netns/{name}", "mnt": f"{_MOUNT_PINS}/{name}"}
+    pins = {"net": f"/run/netns/{name}", "mnt": f"{_MOUNT_PINS}/{name}"}
+    if not spec.rootless:
+        return pins
+    supervisor = pidfile.running(home, "supervisor")  # a rootless cluster has a /run of its own
+    if supervisor is None:
+        raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
+    process = f"/proc/{supervisor.pid}"
+    return {"user": f"{process}/ns/user", **{kind: f"{process}/root{path}" for kind, path in pins.items()}}
 
 
 def _namespaces_of_process(home: Home, node: str) -> dict[str, str]:
@@ -101,6 +108,8 @@ def _cri_endpoint(spec: Spec, home: Home, node: str) -> str:
     """Return the endpoint at which the node's runtime serves CRI; empty for a Docker engine, which does not."""
     if spec.runtime == "docker":
         return ""
+    if "layout" in spec.settings:
+        return "unix:///var/lib/kubelet/cri.sock"
     kubelet = pidfile.load(home.run / f"kubelet-{node}.pid")  # upstream's kubelet has a containerd for each node
     flags = dict(word.split("=", 1) for word in (kubelet.command if kubelet else ()) if "=" in word)
     endpoint = flags.get("--container-runtime-endpoint") or spec.runtime_endpoint(home)

@@ -154,6 +154,10 @@ def test_rootless_pods_have_networking_dns_and_network_policies(plain: Running) 
     plain.kubectl("wait", "--for=condition=Available", "deployment/web", "--timeout=60s")
     plain.kubectl("wait", "--for=condition=Ready", "pod/client", "--timeout=60s")
 
+    rules = ("node", "shell", "node-2", "--name=plain", "--", "iptables-save")
+    address = plain.get("service", "web")["spec"]["clusterIP"]
+    eventually(lambda: address in plain.mk8s(*rules).stdout, "a node's shell shows the Service's rules")
+
     def asked(url: str, *flags: str) -> str:
         return plain.kubectl("exec", "client", "--", "curl", "-sS", "--max-time", "5", *flags, url, check=False).strip()
 
