@@ -148,4 +148,6 @@ class ShutdownServer:
 
 
 def _pod_name(container: ContainerStatus) -> str:
+    if not labels.pod_uid(container):  # started with crictl
+        return container.metadata.name
     return f"{container.labels.get(labels.POD_NAMESPACE)}/{container.labels.get(labels.POD_NAME)}"
