@@ -25,6 +25,7 @@ ARGPARSE_COMMANDS = {
     "join": local.JoinFlags,
     "node add": local.NameOptions,
     "node remove": local.NodeRemoveOptions,
+    "node shell": local.NodeShellOptions,
     "snapshot ls": local.NameOptions,
     **{f"snapshot {verb}": local.SnapshotOptions for verb in ("save", "rm")},
     "snapshot restore": local.SnapshotRestoreOptions,
