@@ -133,6 +133,11 @@ def _add_cluster_flags(parser: Parser) -> None:
         help="use an existing containerd, such as unix:///run/containerd/containerd.sock (default: start one)",
     )
     parser.add_argument(
+        "--layout",
+        choices=("kubeadm",),
+        help="give each node its own files, and run the control plane, the proxy and DNS in pods; needs root",
+    )
+    parser.add_argument(
         "--upstream",
         action="append",
         default=[],
@@ -194,6 +199,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         endpoint=options.container_runtime_endpoint,
         hollow_nodes=getattr(options, "hollow_nodes", None),
         upstream=up_config.upstream(options),
+        layout=getattr(options, "layout", None),
     )
 
 

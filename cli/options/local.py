@@ -28,6 +28,7 @@ class ClusterFlags(Protocol):
     apiservers: int | None
     runtime: str | None
     container_runtime_endpoint: str | None
+    layout: str | None
     api_port: int | None
     filename: list[str]
     config: str | None

@@ -101,6 +101,10 @@ def main(folder: str) -> int:
         return 1
     if renewed := write(spec, home, full_plan(spec, home)):
         remote_access.kubeconfig(home, spec)
+        if "layout" in spec.settings:
+            from minik8s.cluster._layout import provisioning
+
+            provisioning.refresh(spec, home)
         print(f"renewed {', '.join(renewed)}")
     return 0
 

@@ -7,6 +7,7 @@ kubeconfigs/     one for each component, and one for mk8s itself
 pki/             keys and certificates, in kubeadm's layout
 etcd/<member>/   the store's data
 nodes/<node>/    the kubelet's root directory
+nodefs/<node>/   with --layout kubeadm, the node's own files
 replaced/        the store's data before each repair
 logs/            one file for each process
 run/             pid files, the supervisor's socket and lock

@@ -84,6 +84,7 @@ Settings = TypedDict(
         "store-elsewhere": dict[str, Any],  # the API server's flags for an external etcd
         "hollow": dict[str, str],  # the hollow kubelet's flags, by name; "nodes" is the total of all its processes
         "upstream": dict[str, str],  # component or process name -> the upstream binary that runs in its place
+        "layout": str,  # kubeadm: nodes have their own files, and the store and the control plane run in pods
         "joined": JoinedSettings,  # present on a host that joined
     },
     total=False,
@@ -122,7 +123,8 @@ class Spec:
             raise ClusterError(f"--runtime {self.runtime}: use one of {', '.join(RUNTIMES)}")
         if not 0 <= self.nodes <= 100:
             raise ClusterError(f"--nodes {self.nodes}: use 1 to 100, or 0 for a control plane alone")
-        if self.etcd not in (1, 3, 5, 7) and "store-elsewhere" not in self.settings:
+        has_own_members = "store-elsewhere" not in self.settings and "layout" not in self.settings
+        if self.etcd not in (1, 3, 5, 7) and has_own_members:
             raise ClusterError(f"--etcd {self.etcd}: a store has 1, 3, 5 or 7 members")
         if not 1 <= self.apiservers <= 9:
             raise ClusterError(f"--apiservers {self.apiservers}: use 1 to 9")
@@ -228,7 +230,7 @@ class Spec:
 
     @property
     def members(self) -> list[str]:
-        """The names of the cluster's etcd members; empty with an external etcd."""
+        """The names of the cluster's etcd members; empty with an external etcd, or one in a pod."""
         return [f"etcd-{number}" for number in range(self.etcd)]
 
     @property

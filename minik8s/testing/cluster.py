@@ -66,9 +66,10 @@ class Certificate(NamedTuple):
 class Cluster:
     """A temporary cluster that starts on construction and is removed by ``close``.
 
-    ``nodes``, ``runtime``, ``etcd``, ``apiservers`` and ``config`` are as for ``mk8s up``. With ``context``, it
-    instead connects to that context of your kubeconfig and starts or removes nothing. The ``namespace`` attribute is
-    the default namespace. ``faults`` starts it for fault injection. All methods block, and any thread may call them.
+    ``nodes``, ``runtime``, ``etcd``, ``apiservers``, ``layout`` and ``config`` are as for ``mk8s up``. With
+    ``context``, it instead connects to that context of your kubeconfig and starts or removes nothing. The
+    ``namespace`` attribute is the default namespace. ``faults`` starts it for fault injection. All methods block, and
+    any thread may call them.
 
     On macOS, where no container runs, the default node is a hollow one.
     """
@@ -331,6 +332,8 @@ class Cluster:
     @cached_property
     def clock(self) -> Clock:
         """The cluster's wall clock, which can be advanced."""
+        if self.own and "layout" in self.own.spec.settings:
+            raise ClusterError("with layout='kubeadm' the components run in pods, which keep the real time")
         return Clock(self)
 
     @cached_property

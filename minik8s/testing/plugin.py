@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from minik8s.testing.faultrun import FaultRun
 
 #: The keyword arguments of ``@pytest.mark.cluster``.
-_MARKER_ARGUMENTS = ("nodes", "runtime", "etcd", "apiservers", "config", "hollow_nodes", "faults")
+_MARKER_ARGUMENTS = ("nodes", "runtime", "etcd", "apiservers", "config", "hollow_nodes", "faults", "layout")
 _MARKER = (
-    "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False): "
+    "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False, layout=None): "
     "the configuration of this test's cluster fixture"
 )
 

@@ -58,6 +58,7 @@ class ClusterConfigFile:
             raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")
         self._fill_control_plane(options)
         options.runtime = options.runtime or self._config.runtime
+        options.layout = options.layout or self._config.layout
         _check_names(options)
         _check_ports(options)
 

@@ -233,6 +233,7 @@ class Cluster(_Model):
     nodes: Annotated[list[Node], Field(max_length=100)] | None = None
     hollow: Hollow | None = None
     runtime: Literal["native", "docker", "containerd"] | None = None
+    layout: Literal["kubeadm"] | None = None
     etcd: Literal[1, 3, 5, 7] | None = None
     apiservers: Annotated[_Integer, Field(ge=1, le=9)] | None = None
     flags: dict[Component, Flags] = {}

@@ -19,6 +19,7 @@ def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error
     """
     _merge_hollow_settings(options, stored)
     _check_system(options, stored)
+    _resolve_layout(name, options, stored)
     if stored is None:
         _resolve_runtime(options)
         _check_dual_stack(options, netns_error)
@@ -64,6 +65,24 @@ def _check_system(options: UpOptions, stored: Spec | None) -> None:
         raise ClusterError(system.NO_CONTAINERS)
 
 
+def _resolve_layout(name: str, options: UpOptions, stored: Spec | None) -> None:
+    """Store the layout in the settings. Its store runs in a pod, so the cluster has no member of its own."""
+    if options.layout not in (None, "kubeadm"):
+        raise ClusterError(f"--layout {options.layout}: use kubeadm, or leave it out")
+    if stored and options.layout and "layout" not in stored.settings:
+        raise ClusterError(
+            f"cluster {name} was made without --layout; choose another --name, or take it down with its data: "
+            f"mk8s down --name {name} --purge"
+        )
+    layout = stored.settings.get("layout") if stored else options.layout
+    if not layout:
+        return
+    if options.etcd not in (None, 1):
+        raise ClusterError("--layout kubeadm has one control-plane node, with one store member in a pod")
+    options.settings["layout"] = layout
+    options.etcd = None
+
+
 def _resolve_runtime(options: UpOptions) -> None:
     """Derive the runtime from its endpoint, or Docker's endpoint from the environment, and check the pair."""
     if options.runtime == "docker":
@@ -91,10 +110,11 @@ def _check_dual_stack(options: UpOptions, netns_error: str) -> None:
 
 
 def _new_spec(name: str, options: UpOptions, netns_error: str) -> Spec:
+    default_members = 0 if "layout" in options.settings else 1
     return Spec(
         name=name,
         nodes=1 if options.nodes is None else options.nodes,
-        etcd=1 if options.etcd is None else options.etcd,
+        etcd=default_members if options.etcd is None else options.etcd,
         apiservers=1 if options.apiservers is None else options.apiservers,
         runtime=options.runtime or "native",
         endpoint=options.endpoint or "",

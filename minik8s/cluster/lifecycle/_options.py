@@ -14,6 +14,7 @@ class UpOptions:
     - ``parent`` is the home of a temporary cluster (:mod:`cluster.temporary`), which avoids the standard ports.
     - ``adopt_running`` adopts running processes of another version, even if their flags differ.
     - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
+    - ``layout`` is ``kubeadm`` for nodes with their own files and a control plane in static pods.
     - ``timeout`` is in seconds; None waits as long as there is progress.
     """
 
@@ -30,3 +31,4 @@ class UpOptions:
     adopt_running: bool = False
     hollow_nodes: int | None = None
     upstream: dict[str, str] = field(default_factory=dict)
+    layout: str | None = None

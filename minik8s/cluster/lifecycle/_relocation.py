@@ -31,6 +31,11 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
             begin(home)  # cluster.json was lost, so the subnet and the ports may change
         return
     is_copy = bool(origin.original(home.path))
+    if spec and "layout" in spec.settings:  # its store and its nodes' files name the former path and subnet
+        raise ClusterError(
+            f"{home.path} has --layout kubeadm, and runs only in {former}, where it was made: put it there, "
+            f"or delete it with mk8s down --name {home.name} --purge"
+        )
     if is_copy and spec:
         _refuse_shared_state(home, spec, former)
     progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")

@@ -51,7 +51,7 @@ def running(home: Home) -> Spec:
 async def is_unreachable_remote(home: Home, node: str) -> bool:
     """Return True for a joined host's node that is not Ready, False for a local node.
 
-    Raises ClusterError if the node does not exist, or is on another host and Ready.
+    Raises ClusterError if the node does not exist, runs the control plane, or is on another host and Ready.
     """
     from minik8s.apimachinery import hollow, meta
     from minik8s.kubeclient import Client, Config
@@ -66,11 +66,21 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     nodes = {name: obj for name, obj in nodes.items() if hollow.LABEL not in meta.labels(obj)}
     if node not in nodes:
         raise ClusterError(f"cluster {home.name} has no node {node}, but {', '.join(sorted(nodes)) or 'none at all'}")
-    if node in Spec.load(home).node_names:
+    spec = Spec.load(home)
+    if node in spec.node_names:
+        _refuse_control_plane(spec, node)
         return False
     if meta.condition_is_true(nodes[node], "Ready"):
         raise ClusterError(f"{node} is on another machine and still running: run mk8s down there to remove it")
     return True
+
+
+def _refuse_control_plane(spec: Spec, node: str) -> None:
+    if "layout" in spec.settings:
+        from minik8s.cluster._layout import plan
+
+        if node == plan.control_plane(spec):
+            raise ClusterError(f"{node} runs the control plane and holds the store, so it cannot be removed")
 
 
 async def volumes(home: Home, node: str) -> list[str]:
@@ -100,6 +110,7 @@ def remove(home: Home, node: str) -> None:
     """Remove a drained local node: its processes, containers, network, directory and credentials."""
     with home.locked(lambda: None):
         spec = running(home)
+        _refuse_control_plane(spec, node)
         _in_host_network(home, spec, lambda: _remove(home, spec, node))
 
 
@@ -120,6 +131,10 @@ def _remove(home: Home, spec: Spec, node: str) -> None:
         raise ClusterError("not everything could be removed: " + "; ".join(problems))
     if home.node(node).exists():
         down.remove_folder(home.node(node))
+    if "layout" in spec.settings:
+        from minik8s.cluster._layout import filesystem
+
+        down.remove_folder(filesystem.directory_of(home, node))
     for file in (*home.pki.glob(f"kubelet-{node}.*"), *home.pki.glob(f"kubelet-{node}-server.*")):
         file.unlink()
     for name in ("kubelet", "proxy"):

@@ -63,6 +63,10 @@ async def _await_usable(
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+        if "layout" in spec.settings:
+            from minik8s.cluster._layout import addons
+
+            await addons.await_pods(spec, client, began, alive, deadline, progress)
 
 
 async def _await_stages(
@@ -84,6 +88,10 @@ async def _await_stages(
         from minik8s.cluster._upstream import switching
 
         await switching.create_additions(spec, client)
+    if "layout" in spec.settings:
+        from minik8s.cluster._layout import addons
+
+        await addons.install(spec, home, client, progress)
     async with progress.spinning("waiting for the nodes"):
         nodes = await _nodes_ready(spec, client, began, alive, deadline)
     if spec.bridged:

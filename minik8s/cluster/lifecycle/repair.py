@@ -69,6 +69,11 @@ def local_spec(home: Home) -> Spec:
     spec = Spec.load(home)
     if "joined" in spec.settings:
         raise ClusterError("this machine joined a cluster: run this on the machine that created it")
+    if "layout" in spec.settings:
+        raise ClusterError(
+            f"cluster {home.name} has --layout kubeadm, so its store runs in a pod: "
+            "use etcdctl snapshot save and restore on its control-plane node (docs/user/kubeadm-layout.md)"
+        )
     if not spec.members:
         raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save and restore")
     return spec

@@ -229,7 +229,8 @@ def store(home: Home, member: str = "") -> "Client":
     spec = Spec.load(home)
     pki = home.pki
     if not spec.members:
-        raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save")
+        store_kind = "a store in a pod" if "layout" in spec.settings else "an external etcd"
+        raise ClusterError(f"cluster {home.name} uses {store_kind}: use etcdctl snapshot save")
     address = f"https://127.0.0.1:{spec.port(f'{member or spec.members[0]}/client')}"
     certificate, key = (pki / f"apiserver-etcd-client.{suffix}" for suffix in ("crt", "key"))
     config = Config(address, (pki / "etcd/ca.crt").read_bytes(), certificate.read_bytes(), key.read_bytes())

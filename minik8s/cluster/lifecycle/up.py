@@ -112,6 +112,7 @@ def _preflight(startup: _Startup) -> None:
     """Raise ClusterError if the options are invalid or this machine cannot run the cluster. Create nothing."""
     _check_api_port(startup)
     _check_path_length(startup)
+    _check_layout(startup)
     _ensure_libraries(startup)
     _detect_iptables(startup)
     _check_host(startup)
@@ -133,6 +134,7 @@ def _launch(startup: _Startup) -> None:
         _relocate_store(startup)
         _plan_processes(startup)
         _write_credentials(startup)
+        _provision_nodes(startup)
     _start_processes(startup)
     _sync_credentials(startup)  # while the processes load
 
@@ -177,6 +179,13 @@ def _check_path_length(startup: _Startup) -> None:
         )
 
 
+def _check_layout(startup: _Startup) -> None:
+    if "layout" in startup.spec.settings:
+        from minik8s.cluster._layout import checks
+
+        checks.check(startup.spec, startup.stored, is_running=bool(_running_components(startup.home)))
+
+
 def _ensure_libraries(startup: _Startup) -> None:
     if startup.spec.etcd and (error := optional.missing("lmdb")):
         raise ClusterError(error)
@@ -212,6 +221,8 @@ def _create_directories(startup: _Startup) -> None:
     _relocation.record_location(home)
     for member in startup.spec.members if startup.stored is None else ():
         home.etcd(member).mkdir(mode=0o700, parents=True, exist_ok=True)  # from now on, a missing one was lost
+    if "layout" in startup.spec.settings:  # its pods keep the real time, and its manifests are on the nodes
+        return
     if startup.options.parent:
         clock.make(home.clock)
     for node in startup.spec.node_names:
@@ -336,6 +347,13 @@ def _write_credentials(startup: _Startup) -> None:
     startup.new_credentials = credentials.write(startup.spec, startup.home, startup.plan, durable=False)
 
 
+def _provision_nodes(startup: _Startup) -> None:
+    if "layout" in startup.spec.settings:
+        from minik8s.cluster._layout import provisioning
+
+        provisioning.provision(startup.spec, startup.home, startup.progress)
+
+
 def _start_processes(startup: _Startup) -> None:
     control.ask_once(startup.home, {"do": "reload", "as_it_is": startup.options.adopt_running})
     startup.launched = True
@@ -385,7 +403,13 @@ def _roll_back_on_failure(startup: _Startup) -> Iterator[None]:
         is_cluster_error = isinstance(error, ClusterError)
         names_the_disk = isinstance(error, failure._NoSpaceError)
         hint = failure.disk_hint(home) if is_cluster_error and not names_the_disk else ""
-        if not was_running:
+        # Only a running node has a shell, from which to undo the change that keeps it from starting.
+        is_repairable = is_cluster_error and startup.launched and startup.stored and "layout" in startup.spec.settings
+        if is_repairable:
+            from minik8s.cluster._layout import checks
+
+            hint += checks.advice(startup.spec)
+        elif not was_running:
             if isinstance(error, KeyboardInterrupt):
                 startup.progress.note("interrupted: taking down what was started")
             never_ready = startup.launched and is_cluster_error

@@ -36,6 +36,11 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
         if full_disk := disk.problem(home):  # new processes could not start
             raise ClusterError(f"nothing was upgraded: {full_disk}")
         spec = Spec.load(home)
+        if "layout" in spec.settings:
+            raise ClusterError(
+                f"cluster {home.name} has --layout kubeadm, whose nodes load minik8s when they start; to upgrade it: "
+                f"mk8s down --name {home.name} && mk8s up --name {home.name}"
+            )
         if spec.rootless:
             from minik8s.cluster.networking import rootless
 

@@ -66,6 +66,28 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster.machines import joined
 
         return joined.plan(spec, home)
+    cluster_plan = _core_plan(spec, home)
+    _add_credentials(cluster_plan, spec)
+    if "layout" in spec.settings:
+        from minik8s.cluster._layout import plan as layout
+
+        layout.redirect_clients(cluster_plan, spec)
+    if spec.has_addon("ingress"):
+        cluster_plan.on_demand.append(_ingress_controller(spec, home))
+    cluster_plan.on_demand.append(_cloud_provider(spec, home))
+    if spec.rootless:
+        from minik8s.cluster.networking import rootless
+
+        rootless.place(cluster_plan, spec, home)
+    federation.add_to_plan(cluster_plan, spec, home)
+    return cluster_plan
+
+
+def _core_plan(spec: Spec, home: Home) -> Plan:
+    if "layout" in spec.settings:
+        from minik8s.cluster._layout import plan as layout
+
+        return layout.plan(spec, home)
     cluster_plan = plan(spec, home)
     if spec.settings:
         from minik8s.cluster.config import overrides  # imported lazily: few clusters have overrides
@@ -75,15 +97,6 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster._upstream import plan as upstream
 
         upstream.apply(cluster_plan, spec, home)
-    _add_credentials(cluster_plan, spec)
-    if spec.has_addon("ingress"):
-        cluster_plan.on_demand.append(_ingress_controller(spec, home))
-    cluster_plan.on_demand.append(_cloud_provider(spec, home))
-    if spec.rootless:
-        from minik8s.cluster.networking import rootless
-
-        rootless.place(cluster_plan, spec, home)
-    federation.add_to_plan(cluster_plan, spec, home)
     return cluster_plan
 
 

@@ -365,11 +365,15 @@ def _nodes_with_namespace(spec: Spec) -> list[str]:
 
 
 def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None = None) -> None:
-    """Remove a node's veth pair and namespace. ``links`` is accepted for older callers, and not needed."""
+    """Remove a node's veth pair and namespaces. ``links`` is accepted for older callers, and not needed."""
     with configuring() as netlink:
         # The link first: a namespace lives on while a process (a container that would not die) is still in it.
         netlink.delete_link(spec.link(node))
         netns.delete(NETNS / spec.namespace(node))
+        if "layout" in spec.settings:
+            from minik8s.cluster._layout import filesystem
+
+            filesystem.remove(spec.namespace(node))
 
 
 def _remove_filter(spec: Spec) -> None:

@@ -1,0 +1,146 @@
+"""Mounts each node's file system and writes its files, before ``up`` starts the kubelets.
+
+The files belong to the node's administrator. As dpkg does with configuration files, ``up`` records a digest of what it
+wrote, and writes a file again only if it has a new version and the administrator has not changed or removed the old.
+"""
+
+import hashlib
+import os
+import signal
+from functools import partial
+from pathlib import Path
+
+import orjson
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster._layout import filesystem, initscript, nodefiles, plan, programs
+from minik8s.cluster._layout.filesystem import Bind
+from minik8s.cluster._layout.nodefiles import File
+from minik8s.cluster._layout.plan import Flags
+from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.processes import pidfile
+from minik8s.cluster.spec import Spec
+from minik8s.componentbase.host import statefile
+
+
+def provision(spec: Spec, home: Home, progress: Progress) -> None:
+    """Prepare every node for its kubelet, and undo ``service kubelet stop``. Call once the credentials exist."""
+    flags = plan.flags(spec, home)
+    if "nameserver" not in nodefiles.resolv_conf():
+        progress.note("this machine has no resolver outside its loopback: nodes and pods resolve only cluster names")
+    for node in spec.node_names:
+        namespace = spec.namespace(node)
+        directory = filesystem.directory_of(home, node)
+        try:
+            if not filesystem.is_mounted(namespace, directory):
+                _mount(namespace, home, node, _extra_mounts(flags[f"kubelet-{node}"]))
+            written = _write_files(spec, home, node, flags, progress)
+            if filesystem.inside(namespace, _allow_kubelet):
+                progress.done(f"started the kubelet of {node}, which was stopped")
+        except OSError as error:
+            raise ClusterError(f"cannot set up the files of {node} in {directory}: {error}") from None
+        kubelet = pidfile.running(home, f"kubelet-{node}")
+        if kubelet and written & {nodefiles.KUBELET_CONFIG, nodefiles.KUBELET_FLAGS}:
+            kubelet.kill(signal.SIGTERM)  # the supervisor starts it again
+            pidfile.await_exit({node: kubelet}, pidfile.KILL_TIMEOUT)
+
+
+def refresh(spec: Spec, home: Home) -> None:
+    """Copy renewed certificates to the nodes of a running cluster."""
+    flags = plan.flags(spec, home)
+    for node in spec.node_names:
+        _write_files(spec, home, node, flags, Progress())
+
+
+def _extra_mounts(kubelet_flags: Flags) -> list[Bind]:
+    """Return a node's ``extraMounts``, outer ones first. As kind does, create a source that is missing."""
+    mounts = []
+    for mapping in filter(None, kubelet_flags.get("node-mounts", "").split(",")):
+        target, _, source = mapping.removesuffix(":ro").partition("=")
+        if not os.path.exists(source):
+            os.makedirs(source)
+        mounts.append(Bind(os.path.realpath(source), target, readonly=mapping.endswith(":ro")))
+    return sorted(mounts, key=lambda mount: mount.target)
+
+
+def _mount(namespace: str, home: Home, node: str, extra_mounts: list[Bind]) -> None:
+    # The kubelet's directory and the image store keep their paths: the machine's tools and the volumes name them so.
+    root_dir = os.path.realpath(home.node(node))
+    images = os.path.join(os.path.dirname(root_dir), ".images")
+    log = home.log(f"kubelet-{node}")
+    for directory in (root_dir, images):
+        os.makedirs(directory, exist_ok=True)
+    log.touch(0o600)
+    shared = [Bind(os.path.realpath(path), path) for path in (root_dir, images)]
+    log_mount = Bind(os.path.realpath(log), initscript.LOG)
+    installation = programs.find()
+
+    def furnish() -> None:
+        os.makedirs("/etc/kubernetes/manifests", exist_ok=True)
+        programs.install(installation)
+        for mount in shared:
+            filesystem.bind(mount)
+        os.makedirs(f"{root_dir}/logs", exist_ok=True)
+        filesystem.alias(f"{root_dir}/logs", "/var/log")
+        filesystem.bind(log_mount)
+        filesystem.alias(root_dir, "/var/lib/kubelet", shared=True)
+        for mount in extra_mounts:
+            filesystem.bind(mount)
+
+    filesystem.create(namespace, filesystem.directory_of(home, node), furnish)
+
+
+def _write_files(spec: Spec, home: Home, node: str, flags: dict[str, Flags], progress: Progress) -> set[str]:
+    """Bring a node's files up to date, and return the paths of those that were written."""
+    record = filesystem.directory_of(home, node) / "written.json"
+    previous = statefile.load(record, orjson.loads) or {}
+    files = nodefiles.of_node(spec, home, node, flags)
+    outdated = {path: file for path, file in files.items() if _digest(file.content) != previous.get(path)}
+    if not outdated:
+        return set()
+    durable = not home.temporary
+    written = filesystem.inside(spec.namespace(node), partial(_write_unchanged, outdated, previous, durable=durable))
+    for path in sorted(outdated.keys() - written):
+        progress.note(f"{path} on {node} has your changes and is kept; its new version is in {_beside(path)}")
+    digests = {path: _digest(file.content) for path, file in files.items()}
+    statefile.save(record, orjson.dumps(digests), durable=durable)
+    return written
+
+
+def _write_unchanged(files: dict[str, File], previous: dict[str, str], *, durable: bool) -> set[str]:
+    """On a node, write each file unless the administrator has changed it; then write beside it. Return the former."""
+    written = set()
+    targets = []
+    for path, file in files.items():
+        current = Path(path).read_bytes() if os.path.isfile(path) else b""
+        is_unchanged = _digest(current) in (previous.get(path, _digest(b"")), _digest(file.content))
+        if is_unchanged:
+            written.add(path)
+        target = Path(path if is_unchanged else _beside(path))
+        target.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        # In place, because a pod that mounts a single file would not see a replacement.
+        with open(target, "wb", opener=partial(os.open, mode=0o600)) as output:
+            output.write(file.content)
+        target.chmod(file.mode)
+        targets.append(target)
+    if durable:
+        statefile.sync_all([*targets, *{target.parent for target in targets}])
+    return written
+
+
+def _beside(path: str) -> str:
+    """Return where a new version goes. The kubelet ignores manifests whose name starts with a dot."""
+    directory, name = os.path.split(path)
+    return f"{directory}/.{name}.new"
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()
+
+
+def _allow_kubelet() -> bool:
+    was_stopped = os.path.exists(initscript.STOPPED)
+    if was_stopped:
+        os.unlink(initscript.STOPPED)
+    return was_stopped
