@@ -50,7 +50,7 @@ async def run(options: Options) -> None:
         try:
             await server.start()
             await health.start()
-            await client.wait_ready()  # its Service works only once the node's proxy does
+            await client.wait_ready()  # informers back off for seconds
             await process.first_failure(factory.run(), serve())
         finally:
             await asyncio.gather(health.stop(), server.stop())

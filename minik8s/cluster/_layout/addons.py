@@ -155,6 +155,7 @@ def _dns(spec: Spec) -> list[Object]:
         ["cluster-dns", *plan.arguments(flags)],
         {},
         ports=[{"name": name, "protocol": protocol, "containerPort": port} for name, protocol, port in _DNS_PORTS],
+        env=_direct_api_access(spec),
         resources={"requests": {"cpu": "100m", "memory": "70Mi"}},
         **staticpods.probes({"port": "metrics"}),
     )
@@ -184,6 +185,12 @@ def _dns(spec: Spec) -> list[Object]:
         _object("v1", "Service", "kube-dns", labels | {"kubernetes.io/cluster-service": "true"}) | {"spec": service},
         _workload("Deployment", "coredns", labels, pod),
     ]
+
+
+def _direct_api_access(spec: Spec) -> list[Object]:
+    """Return the variables with which a pod need not wait for its node's proxy to reach the API server."""
+    values = {"HOST": spec.node_address(plan.control_plane(spec)), "PORT": str(plan.API_PORT)}
+    return [{"name": f"KUBERNETES_SERVICE_{name}", "value": value} for name, value in values.items()]
 
 
 def _prefer_control_plane(spec: Spec) -> Object:

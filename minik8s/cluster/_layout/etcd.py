@@ -13,6 +13,8 @@ from pathlib import Path
 
 import orjson
 
+from minik8s.componentbase.host import statefile
+
 _STORE = [sys.executable, "-P", "-S", "-m", "minik8s.etcd_raft"]
 #: What etcd's database file has at this offset.
 _BBOLT_MAGIC = (16, b"\xed\xda\x0c\xed")
@@ -49,9 +51,10 @@ def _convert(directory: Path, member: str, peer_url: str) -> None:
         command = [*_STORE, "offline", "build", str(directory), scratch]
         if subprocess.run(command, input=orjson.dumps(request), check=False).returncode:
             sys.exit(f"error: cannot convert {directory} from etcd's format")
-        os.sync()
+        statefile.sync_tree(Path(scratch))
         original = (directory / "member").rename(directory / time.strftime("member.etcd-%Y%m%d-%H%M%S"))
         Path(scratch, member, "member").rename(directory / "member")
+    statefile.sync(directory)
     print(f"converted {directory} from etcd's format; the original is kept in {original}", file=sys.stderr)
 
 
