@@ -135,7 +135,7 @@ def _add_cluster_flags(parser: Parser) -> None:
     parser.add_argument(
         "--layout",
         choices=("kubeadm",),
-        help="give each node its own files, and run the control plane, the proxy and DNS in pods; needs root",
+        help="give each node its own files, and run the control plane, the proxy and DNS in pods",
     )
     parser.add_argument(
         "--upstream",

@@ -28,7 +28,7 @@ _CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-sch
 
 def objects(spec: Spec, proxy_flags: Flags) -> list[Object]:
     """Return the add-ons' objects. ``proxy_flags`` are those that a node's proxy has in an ordinary cluster."""
-    return [*_proxy(spec, proxy_flags), *_dns(spec)]
+    return _dns(spec) if spec.rootless else [*_proxy(spec, proxy_flags), *_dns(spec)]
 
 
 async def install(spec: Spec, home: Home, client: Client, progress: Progress) -> None:
@@ -57,7 +57,9 @@ async def await_pods(
     control_plane = plan.control_plane(spec)
     await client.resource("v1", "nodes").patch(control_plane, {"metadata": {"labels": {plan.CONTROL_PLANE_LABEL: ""}}})
     wanted = {f"{name} on {control_plane}" for name in _CONTROL_PLANE}
-    wanted |= {"kube-dns", *(f"kube-proxy on {node}" for node in spec.node_names)}
+    wanted.add("kube-dns")
+    if not spec.rootless:
+        wanted |= {f"kube-proxy on {node}" for node in spec.node_names}
 
     informers = InformerFactory(client)
     pods = informers.informer("v1", "pods", namespace=_NAMESPACE)
@@ -79,7 +81,9 @@ async def await_pods(
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
-    progress.done("the control plane, kube-proxy and DNS run in pods")
+    progress.done(f"the pods in {_NAMESPACE} are ready")
+    if spec.rootless:
+        progress.note("without root there is no DaemonSet kube-proxy: the proxies run as processes, see mk8s status")
 
 
 def _role(pod: Object) -> str:

@@ -11,17 +11,17 @@ _IN_PODS = ("etcd", "apiserver", "scheduler", "controllers", "proxy")
 _NAMES_A_FILE = re.compile(r"--(.*-)?(file|config|path|dir)=/.*")
 
 
-def check(spec: Spec, stored: Spec | None, *, is_running: bool) -> None:
-    """Raise ClusterError unless this machine can run ``spec``, and the ``stored`` cluster can change to it."""
-    if spec.rootless or not spec.bridged:
-        raise ClusterError(
-            "--layout kubeadm needs root on Linux: without it, kube-proxy's pod may not change its node's network. "
-            "Use sudo, or leave the option out"
-        )
-    if not network.has_iptables():
-        raise ClusterError("--layout kubeadm needs iptables (Debian package iptables) on PATH, for kube-proxy")
+def check(spec: Spec, stored: Spec | None, netns_error: str, *, is_running: bool) -> None:
+    """Raise ClusterError unless this machine can run ``spec``, and the ``stored`` cluster can change to it.
+
+    ``netns_error`` says why nodes cannot have network namespaces; it is empty if they can.
+    """
     _check_features(spec)
     _check_flags(spec)
+    if netns_error:
+        raise ClusterError(f"--layout kubeadm needs nodes with namespaces of their own, and {netns_error}")
+    if not network.has_iptables():
+        raise ClusterError("--layout kubeadm needs iptables (Debian package iptables) on PATH, for kube-proxy")
     if stored is None:
         return
     if plan.control_plane(spec) != plan.control_plane(stored):

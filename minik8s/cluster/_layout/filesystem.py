@@ -20,6 +20,7 @@ from typing import NamedTuple, TypeVar
 
 from minik8s.cluster.home import Home
 from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux.privileges import has_root
 
 _T = TypeVar("_T")
 
@@ -98,9 +99,9 @@ def create(namespace: str, directory: Path, furnish: Callable[[], None]) -> None
 
     def build() -> int:
         _pivot(directory / "root")
+        _mount_kernel()
         for name in layers:
             _mount_layer(name, f"{_MACHINE}{directory}/layers/{name.replace('/', '-')}")
-        _mount_kernel()
         furnish()
         syscalls.unmount_lazily(_MACHINE)
         os.rmdir(_MACHINE)
@@ -150,7 +151,12 @@ def _make_directories(directory: Path) -> None:
     etc = directory / "layers" / "etc" / "upper"
     for name in (".", "default", "init.d", "kubernetes"):
         _make_directory(etc / name, 0o755)
-    os.setxattr(etc / "kubernetes", "trusted.overlay.opaque", b"y")  # the machine may be a kubeadm node itself
+    opaque = "trusted.overlay.opaque" if has_root() else "user.overlay.opaque"
+    os.setxattr(etc / "kubernetes", opaque, b"y")  # the machine may be a kubeadm node itself
+    # Without root, a directory of the machine's root is writable only if the layer has it already.
+    local = directory / "layers" / ("usr-local/upper" if _needs_layer("usr/local") else "usr/upper/local")
+    for path in (directory / "layers/usr/upper", local, local / "bin"):
+        _make_directory(path, 0o755)
     for name in _MASKED_IN_ETC:
         (etc / name).touch()
     (etc / "machine-id").write_text(f"{os.urandom(16).hex()}\n")
@@ -188,12 +194,14 @@ def _mount_layer(name: str, layer: str) -> None:
     try:
         # Without an index, a layer is not tied to the inodes of the machine's files, which its updates replace.
         options = f"lowerdir={_MACHINE}/{name},upperdir=upper,workdir=work,index=off"
-        _mount("overlay", f"/{name}", "overlay", options=options)
+        _mount("overlay", f"/{name}", "overlay", options=options if has_root() else f"{options},userxattr")
     except OSError as error:
         if error.errno == errno.ENODEV:
             raise OSError(error.errno, "the kernel has no overlayfs (try: modprobe overlay)") from None
-        if error.errno == errno.EINVAL:
-            reason = "overlayfs cannot keep its writable layer there; set MK8S_HOME to a folder on ext4, XFS or Btrfs"
+        if error.errno in (errno.EINVAL, errno.EPERM):
+            reason = f"overlayfs cannot put a writable layer on /{name}: MK8S_HOME must be on ext4, XFS or Btrfs"
+            if not has_root():
+                reason += f"; without root it also needs Linux 5.11, and that nothing is mounted below /{name}"
             raise OSError(error.errno, reason) from None
         raise
 
@@ -201,7 +209,7 @@ def _mount_layer(name: str, layer: str) -> None:
 def _mount_kernel() -> None:
     for path in ("/proc", "/sys", "/dev"):
         bind(Bind(path, path))
-    _mount("", "/dev", flags=_MS_REMOUNT | _MS_BIND | _MS_RDONLY)  # its devices stay writable
+    _remount_readonly("/dev")  # its devices stay writable
     mount_tmpfs("/dev/shm", 0o1777)
     mount_tmpfs("/run")
     _make_directory(Path("/run/lock"), 0o1777)
@@ -216,7 +224,12 @@ def _bind(source: str, target: str, *, readonly: bool) -> None:
     # A remount does not reach submounts, so a read-only mount leaves them out.
     _mount(source, target, flags=_MS_BIND if readonly else _MS_BIND | _MS_REC)
     if readonly:
-        _mount("", target, flags=_MS_REMOUNT | _MS_BIND | _MS_RDONLY)
+        _remount_readonly(target)
+
+
+def _remount_readonly(path: str) -> None:
+    kept = os.statvfs(path).f_flag & (os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC)  # a user may not drop them
+    _mount("", path, flags=_MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
 
 
 def _pin(descriptor: int, namespace: str) -> None:

@@ -30,7 +30,8 @@ run() {{
 
 # Sets $pid. A process of the machine or of another node may have reused it.
 is_running() {{
-    pid=$(cat $PIDFILE 2>/dev/null) && [ "/proc/$pid/root" -ef / ] && grep -qs kubelet "/proc/$pid/cmdline"
+    pid=$(cat $PIDFILE 2>/dev/null) && grep -qs kubelet "/proc/$pid/cmdline" &&
+        grep -qsxF "$(head -n 1 /proc/self/mountinfo)" "/proc/$pid/mountinfo"
 }}
 
 stop() {{

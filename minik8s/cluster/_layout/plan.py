@@ -46,6 +46,9 @@ def plan(spec: Spec, home: Home) -> Plan:
     for node in spec.node_names:
         kubelet = processes[f"kubelet-{node}"]
         result.processes.append(replace(kubelet, module="minik8s.cluster._layout.kubelet", flags=(kubelet.namespace,)))
+        if spec.rootless:  # a pod has its own user namespace there, so it may not change the node's rules
+            proxy = processes[f"proxy-{node}"]
+            result.processes.append(replace(proxy, flags=(*proxy.flags, "--cluster-dns=")))
 
     node = control_plane(spec)
     for request in base.certificates:
@@ -56,7 +59,7 @@ def plan(spec: Spec, home: Home) -> Plan:
             result.certificates.append(request)
     health = Request("etcd/healthcheck-client", "kube-etcd-healthcheck-client", client=True, authority="etcd/ca")
     result.certificates.append(health)
-    result.identities = [identity for identity in base.identities if identity.certificate != "proxy"]
+    result.identities = [identity for identity in base.identities if spec.rootless or identity.certificate != "proxy"]
     return result
 
 

@@ -183,7 +183,8 @@ def _check_layout(startup: _Startup) -> None:
     if "layout" in startup.spec.settings:
         from minik8s.cluster._layout import checks
 
-        checks.check(startup.spec, startup.stored, is_running=bool(_running_components(startup.home)))
+        is_running = bool(_running_components(startup.home))
+        checks.check(startup.spec, startup.stored, startup.netns_error, is_running=is_running)
 
 
 def _ensure_libraries(startup: _Startup) -> None:

@@ -68,10 +68,6 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         return joined.plan(spec, home)
     cluster_plan = _core_plan(spec, home)
     _add_credentials(cluster_plan, spec)
-    if "layout" in spec.settings:
-        from minik8s.cluster._layout import plan as layout
-
-        layout.redirect_clients(cluster_plan, spec)
     if spec.has_addon("ingress"):
         cluster_plan.on_demand.append(_ingress_controller(spec, home))
     cluster_plan.on_demand.append(_cloud_provider(spec, home))
@@ -79,6 +75,10 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster.networking import rootless
 
         rootless.place(cluster_plan, spec, home)
+    if "layout" in spec.settings:
+        from minik8s.cluster._layout import plan as layout
+
+        layout.redirect_clients(cluster_plan, spec)
     federation.add_to_plan(cluster_plan, spec, home)
     return cluster_plan
 

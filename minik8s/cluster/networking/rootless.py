@@ -231,7 +231,8 @@ def _enter(home: Home) -> None:
     """Join the namespaces of one of the cluster's running processes, or else create new ones."""
     os.environ["PATH"] = search_path()
     folder = os.getcwd()
-    for name in ("supervisor", "guard", *home.processes_recorded()):
+    # Kubelets come last, because they may be in a node's own mount namespace.
+    for name in ("supervisor", "guard", "published", *home.processes_recorded()):
         record = pidfile.load(home.run / f"{name}.pid")
         if record and record.alive:
             _join(record.pid)
@@ -283,7 +284,7 @@ def _mount_private_run() -> None:
         "move a mount", _libc.syscall(_SYS_MOVE_MOUNT, host, b"", _AT_FDCWD, b"/run/.host", _MOVE_MOUNT_F_EMPTY_PATH)
     )
     os.close(host)
-    for name in {*os.listdir("/run/.host")} - {"netns", "xtables.lock", "mk8s-subnets"}:
+    for name in {*os.listdir("/run/.host")} - {"netns", "xtables.lock", "mk8s-subnets", "mk8s-nodes"}:
         os.symlink(f".host/{name}", f"/run/{name}")
     os.mkdir("/run/netns")
 
@@ -416,6 +417,8 @@ def _redirect_by_nftables(own_ports: list[int] | None) -> None:
 def share_loopback(spec: Spec) -> None:
     """Let the control plane reach the machine's 127.0.0.1 (a webhook under development), except on its own ports."""
     ports = sorted({*spec.ports.values(), EGRESS_PORT})
+    if "layout" in spec.settings:  # the API server is on a node, and its port is published on the machine
+        ports.remove(spec.port("apiserver-0"))
     if not spec.iptables:
         with network.configuring():
             _redirect_by_nftables(ports)
