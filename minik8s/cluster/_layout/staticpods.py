@@ -74,7 +74,9 @@ def _etcd(flags: Flags, node: str, address: str) -> Object:
         "peer-key-file": f"{PKI}/etcd/peer.key",
     }
     volumes = {"etcd-certs": (f"{PKI}/etcd", "DirectoryOrCreate"), "etcd-data": (_ETCD_DATA, "DirectoryOrCreate")}
-    return _static_pod("etcd", flags, volumes, "100m", probes({"host": "127.0.0.1", "port": 2381, "scheme": "HTTP"}))
+    container = probes({"host": "127.0.0.1", "port": 2381, "scheme": "HTTP"})
+    container["lifecycle"] = {"preStop": {"sleep": {"seconds": 1}}}  # an API server without its store stops slowly
+    return _static_pod("etcd", flags, volumes, "100m", container)
 
 
 def _api_server(flags: Flags, address: str) -> Object:

@@ -68,7 +68,8 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: 
         if spec and grace_period > 0:
             from minik8s.cluster.lifecycle._podshutdown import pods_stopped
 
-            stack.enter_context(pods_stopped(home, spec.node_names, grace_period, progress))
+            for nodes in _shutdown_order(spec):
+                stack.enter_context(pods_stopped(home, nodes, grace_period, progress))
         stopped = _stop_processes(home, progress, at_once=purge)
     problems = _clean_up_host(home, spec) if spec else []
     if problems:
@@ -81,6 +82,16 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: 
             with machine_lock():
                 network.release(str(home.path))
     return bool(stopped) or purge
+
+
+def _shutdown_order(spec: Spec) -> list[list[str]]:
+    """Return the groups of nodes whose pods stop together. Pods may need the control plane until they have stopped."""
+    if "layout" not in spec.settings:
+        return [spec.node_names]
+    from minik8s.cluster._layout import plan
+
+    control_plane = plan.control_plane(spec)
+    return [[node for node in spec.node_names if node != control_plane], [control_plane]]
 
 
 def _clean_up_host(home: Home, spec: Spec) -> list[str]:
