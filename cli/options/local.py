@@ -110,6 +110,12 @@ class NodeRemoveOptions(NameOptions, Protocol):
     timeout: str
 
 
+class NodeShellOptions(NameOptions, Protocol):
+    """The options of ``mk8s node shell``."""
+
+    node: str
+
+
 class TokenCreateOptions(NameOptions, Protocol):
     """The options of ``mk8s token create``."""
 

@@ -1,0 +1,192 @@
+"""``mk8s node shell``: runs a shell or a command in a node's namespaces, as ``nsenter`` does."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import shutil
+import signal
+import sys
+from typing import TYPE_CHECKING
+
+from minik8s.cli.local.lifecycle import parser_of
+from minik8s.cluster import ClusterError, selection
+from minik8s.cluster.home import Home
+from minik8s.cluster.networking import rootless
+from minik8s.cluster.processes import pidfile
+from minik8s.cluster.spec import Spec
+from minik8s.componentbase.host import system
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import NodeShellOptions
+
+#: In the order of entering: the user namespace gives the right to enter the others.
+_NAMESPACES = ("user", "cgroup", "ipc", "uts", "net", "mnt")
+#: Where the mount namespaces of nodes that have their own files are pinned, under their network namespaces' names.
+_MOUNT_PINS = "/run/mk8s-nodes"
+_ROOT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#: The variables that name files of the machine, which a node with its own files does not have.
+_MACHINE_VARIABLES = ("KUBECONFIG", "MK8S_HOME", "MK8S_COMMAND", "PYTHONPATH", "VIRTUAL_ENV", "TMPDIR")
+_CANNOT_RUN = 126
+_NOT_FOUND = 127
+_MAX_SOCKET_PATH = 107
+
+_CLONE_NEWUTS = 0x04000000
+_PR_CAP_AMBIENT = 47
+_PR_CAP_AMBIENT_RAISE = 2
+_CAPABILITY_VERSION = 0x20080522
+_MAX_CAPABILITIES = 64
+#: ``struct __user_cap_data_struct`` has the fields effective, permitted and inheritable.
+_PERMITTED = 1
+_INHERITABLE = 2
+
+
+def main(argv: list[str]) -> int:
+    """Replace this process with the command after ``--``, or with a shell. Return only if that fails."""
+    parser = parser_of("node shell", "Open a shell, or run COMMAND, in the network and file system of a node.")
+    parser.usage = "mk8s node shell NODE [flags] [-- COMMAND [ARGUMENT...]]"
+    parser.add_argument("node", metavar="NODE")
+    dash = argv.index("--") if "--" in argv else len(argv)
+    options: NodeShellOptions = parser.parse_args(argv[:dash])
+    command = argv[dash + 1 :]
+    node = options.node.removeprefix("node/")
+    try:
+        home = Home(selection.cluster(options.name))
+        spec = _load_running(home, node)
+        pins = _pinned_namespaces(spec, node)
+        endpoint = _cri_endpoint(spec, home, node)
+        _enter(pins or _namespaces_of_process(home, node), node, "/root" if pins else os.getcwd())
+    except ClusterError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
+
+    if not (command or pins) and sys.stdin.isatty():
+        print(f"{node} shares this machine's files: what you change here is changed on the machine.", file=sys.stderr)
+    environment = _environment(endpoint, has_own_files=bool(pins))
+    return _exec(command or [_shell()], environment, node)
+
+
+def _load_running(home: Home, node: str) -> Spec:
+    """Return the spec of a cluster that runs, at least in part, and has the node. Raises ClusterError."""
+    if not home.exists():
+        raise ClusterError(f"there is no cluster {home.name}")
+    if not system.LINUX:
+        raise ClusterError("a node has namespaces to enter only on Linux")
+    spec = Spec.load(home)
+    if node not in spec.node_names:
+        known = ", ".join(spec.node_names) or "none at all"
+        raise ClusterError(f"cluster {home.name} has no node {node} on this machine, but {known}")
+    if not any(pidfile.running(home, name) for name in home.processes_recorded()):
+        raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
+    return spec
+
+
+def _pinned_namespaces(spec: Spec, node: str) -> dict[str, str]:
+    """Return the namespaces, by kind, of a node that has its own files; none for any other. They need no kubelet."""
+    if "layout" not in spec.settings:
+        return {}
+    name = spec.namespace(node)
+    return {"net": f"/run/netns/{name}", "mnt": f"{_MOUNT_PINS}/{name}"}
+
+
+def _namespaces_of_process(home: Home, node: str) -> dict[str, str]:
+    """Return the namespaces, by kind, of the node's kubelet or else its proxy. Raises ClusterError."""
+    process = pidfile.running(home, f"kubelet-{node}") or pidfile.running(home, f"proxy-{node}")
+    if process is None:
+        raise ClusterError(f"no process of {node} runs (see: mk8s status --name {home.name})")
+    return {kind: f"/proc/{process.pid}/ns/{kind}" for kind in _NAMESPACES if os.path.exists(f"/proc/self/ns/{kind}")}
+
+
+def _cri_endpoint(spec: Spec, home: Home, node: str) -> str:
+    """Return the endpoint at which the node's runtime serves CRI; empty for a Docker engine, which does not."""
+    if spec.runtime == "docker":
+        return ""
+    kubelet = pidfile.load(home.run / f"kubelet-{node}.pid")  # upstream's kubelet has a containerd for each node
+    flags = dict(word.split("=", 1) for word in (kubelet.command if kubelet else ()) if "=" in word)
+    endpoint = flags.get("--container-runtime-endpoint") or spec.runtime_endpoint(home)
+    return f"unix://{home.node(node)}/cri.sock" if endpoint.startswith("native") else endpoint
+
+
+def _enter(namespaces: dict[str, str], node: str, folder: str) -> None:
+    """Join those of the namespaces that are not ours, take the node's name and go to ``folder``. Raises ClusterError.
+
+    Python's own files may be out of sight afterwards, so nothing can be imported any more.
+    """
+    libc = ctypes.CDLL(None, use_errno=True)
+    try:
+        descriptors = {
+            kind: os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            for kind, path in namespaces.items()
+            if not os.path.samefile(path, f"/proc/self/ns/{kind}")
+        }
+        for descriptor in descriptors.values():
+            _check(libc.setns(descriptor, 0))
+        if "user" in descriptors:
+            _keep_capabilities(libc)
+        if descriptors and "uts" not in descriptors:  # for hostname, and so for the prompt
+            _check(libc.unshare(_CLONE_NEWUTS))
+            _check(libc.sethostname(node.encode(), len(node)))
+        if "mnt" in descriptors and os.access(folder, os.X_OK):  # it was entered at its root
+            os.chdir(folder)
+    except OSError as error:
+        raise ClusterError(f"cannot enter the namespaces of {node}: {error.strerror}") from None
+
+
+def _keep_capabilities(libc: ctypes.CDLL) -> None:
+    """Make our capabilities ambient. Otherwise a user who is not root in the namespace loses them at exec."""
+    header = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0)
+    sets = (ctypes.c_uint32 * 3 * 2)()
+    _check(libc.capget(header, sets))
+    for half in sets:
+        half[_INHERITABLE] = half[_PERMITTED]
+    _check(libc.capset(header, sets))
+    for number in range(_MAX_CAPABILITIES):
+        libc.prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, number, 0, 0)  # fails for numbers that the kernel lacks
+
+
+def _check(result: int) -> None:
+    if result != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def _environment(endpoint: str, *, has_own_files: bool) -> dict[str, str]:
+    """Return the command's environment. Call in the node's namespaces."""
+    if has_own_files:
+        environment = {name: value for name, value in os.environ.items() if name not in _MACHINE_VARIABLES}
+        environment |= {"HOME": "/root", "PATH": _ROOT_PATH}
+    else:
+        environment = {**os.environ, "PATH": rootless.search_path()}
+    if endpoint:
+        environment["CONTAINER_RUNTIME_ENDPOINT"] = _shortened(endpoint)
+        environment["IMAGE_SERVICE_ENDPOINT"] = environment["CONTAINER_RUNTIME_ENDPOINT"]
+    return environment
+
+
+def _shortened(endpoint: str) -> str:
+    """Return an endpoint whose path fits a socket address: if need be, through a descriptor that the command keeps."""
+    path = endpoint.removeprefix("unix://")
+    folder, name = os.path.split(path)
+    if len(os.fsencode(path)) <= _MAX_SOCKET_PATH or not os.path.isdir(folder):
+        return endpoint
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    os.set_inheritable(descriptor, True)
+    return f"unix:///proc/self/fd/{descriptor}/{name}"
+
+
+def _shell() -> str:
+    return shutil.which(os.environ.get("SHELL") or "bash") or "/bin/sh"
+
+
+def _exec(command: list[str], environment: dict[str, str], node: str) -> int:
+    """Replace this process with the command. If that fails, return the exit code that a shell would."""
+    for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the command would inherit that
+        signal.signal(number, signal.SIG_DFL)
+    program = shutil.which(command[0], path=environment["PATH"])
+    if program is None:
+        print(f"error: {command[0]}: there is no such command on {node}", file=sys.stderr)
+        return _NOT_FOUND
+    try:
+        os.execve(program, command, environment)
+    except OSError as error:
+        print(f"error: {command[0]}: {error.strerror}", file=sys.stderr)
+        return _CANNOT_RUN
