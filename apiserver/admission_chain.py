@@ -21,7 +21,7 @@ class Attributes:
     __slots__ = (
         "annotations", "dry_run", "is_reinvocation", "name", "namespace", "needs_reinvocation", "obj", "old",
         "operation", "options", "reinvocation_state", "resource", "resource_path", "subresource", "user", "verb",
-        "warnings",
+        "waits", "warnings",
     )  # fmt: skip
 
     def __init__(
@@ -40,6 +40,7 @@ class Attributes:
         options: Any = None,
         warnings: list[str] | None = None,
         annotations: dict[str, str] | None = None,
+        waits: list[float] | None = None,
     ) -> None:
         self.operation = operation
         self.resource = resource
@@ -60,6 +61,7 @@ class Attributes:
         self.reinvocation_state: dict[str, Any] | None = None  # by plugin
         self.warnings: list[str] = [] if warnings is None else warnings
         self.annotations: dict[str, str] = {} if annotations is None else annotations  # for the audit log
+        self.waits: list[float] = [] if waits is None else waits  # seconds in webhooks, for the request's metrics
 
     def forbidden(self, reason: str) -> errors.StatusError:
         """Build the 403 for this operation, naming the object by ``generateName`` if it has no name yet."""

@@ -159,13 +159,16 @@ def _add_extensions(context: Context) -> None:
             context.custom.changed(change)
 
     definitions.listeners.append(changed)
-    context.aggregation = Aggregator(context)
+    aggregator = Aggregator(context)
+    context.aggregation = aggregator
+    context.metrics.collectors["aggregation"] = aggregator.availability
 
 
 def _add_metrics(context: Context) -> None:
     cacher = context.cacher
     metrics = context.metrics
     metrics.collectors["flowcontrol"] = context.flows.collector
+    metrics.collectors["authentication"] = context.authenticator
 
     def objects() -> list[tuple[str, int]]:
         return [(cache.resource.group_resource, len(cache)) for cache in cacher.caches.values()]

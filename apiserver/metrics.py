@@ -4,20 +4,21 @@ Every request is counted, so counting is an addition in a dict, several times ch
 metric objects. Custom collectors hand the counts to prometheus-client, which is imported on the first scrape.
 """
 
-import itertools
 import os
 import resource as rlimits
 import time
-from bisect import bisect_left
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 
+from minik8s.apimachinery.errors import StatusError
+from minik8s.apimachinery.release import BUILD_INFO
+from minik8s.componentbase.histogram import Histogram as Histogram
 from minik8s.componentbase.host import system
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
-_BUCKETS = (0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60)
 _DURATION_LABELS = ("group", "resource", "scope", "subresource", "verb", "version")
 _REQUEST_LABELS = ("code", *_DURATION_LABELS)
 
@@ -39,23 +40,8 @@ class Rendered(Protocol):
         """Append lines in Prometheus' text format."""
 
 
-class Histogram:
-    """Observation counts per bucket. ``bounds`` are the inclusive upper bounds, in ascending order."""
-
-    __slots__ = ("bounds", "counts", "total")
-
-    def __init__(self, bounds: tuple[float, ...] = _BUCKETS) -> None:
-        self.bounds = bounds
-        self.counts = [0] * (len(bounds) + 1)
-        self.total = 0.0
-
-    def observe(self, seconds: float) -> None:
-        self.counts[bisect_left(self.bounds, seconds)] += 1
-        self.total += seconds
-
-    def buckets(self) -> list[tuple[str, int]]:
-        """Return each bucket's ``le`` label with its cumulative count."""
-        return list(zip([*map(str, self.bounds), "+Inf"], itertools.accumulate(self.counts), strict=True))
+class RequestTerminated(StatusError):
+    """The server has ended a request to protect itself: flow control has rejected it, or it has timed out."""
 
 
 class Metrics:
@@ -64,6 +50,9 @@ class Metrics:
     def __init__(self) -> None:
         self.requests: dict[Labels, int] = {}
         self.durations: dict[Labels, Histogram] = {}
+        self.terminations: Counter[Labels] = Counter()
+        #: What to add to ``durations`` to get the SLI latencies. Most requests have no waits, and so cost nothing here.
+        self._sli_corrections: dict[Labels, Histogram] = {}
         self.inflight = {"mutating": 0, "readOnly": 0}
         self.objects: Callable[[], Iterable[tuple[str, int]]] = lambda: ()
         self.watchers: Callable[[], Iterable[tuple[str, int]]] = lambda: ()
@@ -86,9 +75,26 @@ class Metrics:
                 self.durations[labels] = durations
             durations.observe(seconds)
 
+    def exclude_wait(self, labels: Labels, seconds: float, waited: float) -> None:
+        """Take ``waited`` out of the SLI latency of a request that was observed with ``seconds``."""
+        if labels not in self._sli_corrections:
+            self._sli_corrections[labels] = Histogram()
+        self._sli_corrections[labels].move(seconds, max(seconds - waited, 0.0))
+
+    def _sli_durations(self) -> dict[Labels, Histogram]:
+        """Return the request latencies without the time in admission webhooks and in flow control's queues."""
+        corrected = {}
+        for labels, correction in self._sli_corrections.items():
+            durations = self.durations[labels]
+            corrected[labels] = Histogram()
+            corrected[labels].counts = [a + b for a, b in zip(durations.counts, correction.counts, strict=True)]
+            corrected[labels].total = durations.total + correction.total
+        return self.durations | corrected
+
     def forget(self, group: str, plural: str) -> None:
         """Drop the series of a resource that is no longer served, so that deleted CRDs do not leak memory."""
-        for counts, group_index in ((self.requests, 1), (self.durations, 0)):
+        series = ((self.requests, 1), (self.terminations, 1), (self.durations, 0), (self._sli_corrections, 0))
+        for counts, group_index in series:
             for key in [key for key in counts if key[group_index : group_index + 2] == (group, plural)]:
                 del counts[key]
 
@@ -99,12 +105,24 @@ class Metrics:
             lines += exposition(collector)
         for source in self.more.values():
             source.render(lines)
-        return "\n".join(lines) + "\n"
+        return "\n".join(lines) + "\n" + BUILD_INFO
 
     def collect(self) -> Iterator[Family]:
         """Yield the request, storage and process metrics."""
         yield counter("apiserver_request_total", "Requests served.", _REQUEST_LABELS, self.requests)
         yield histogram("apiserver_request_duration_seconds", "Request latency.", _DURATION_LABELS, self.durations)
+        yield histogram(
+            "apiserver_request_sli_duration_seconds",
+            "Request latency, without admission webhooks and flow control's queues.",
+            _DURATION_LABELS,
+            self._sli_durations(),
+        )
+        yield counter(
+            "apiserver_request_terminations_total",
+            "Requests that flow control rejected, or that timed out.",
+            _REQUEST_LABELS,
+            self.terminations,
+        )
         watched = [(resource, count) for resource, count in self.watchers() if count]
         for name, help, label, values in (
             ("current_inflight_requests", "Requests being served.", "request_kind", self.inflight.items()),

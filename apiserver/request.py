@@ -196,12 +196,13 @@ class Request:
     - ``status``: the status code of the response, or 0 until it begins.
     - ``warnings``: messages to send as ``Warning`` headers.
     - ``annotations``: annotations for the audit log.
+    - ``waits``: the seconds spent in flow control's queues and in admission webhooks, which the SLI latency excludes.
     - ``inflight``: ``readOnly`` or ``mutating`` while the in-flight metric counts the request, else empty.
     """
 
     __slots__ = (
         "_body", "_headers", "_query", "annotations", "audit", "flow_headers", "inflight", "info", "method", "receive",
-        "release_seats", "responded", "scope", "send", "start_time", "status", "user", "warnings",
+        "release_seats", "responded", "scope", "send", "start_time", "status", "user", "waits", "warnings",
     )  # fmt: skip
 
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -218,6 +219,7 @@ class Request:
         self.status = 0
         self.warnings: list[str] = []
         self.annotations: dict[str, str] = {}
+        self.waits: list[float] = []
         self.flow_headers: tuple[tuple[bytes, bytes], ...] = ()
         self.release_seats: Callable[[], None] = _no_seats
         self._query: dict[str, str] | None = None

@@ -12,15 +12,17 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError, internal
 from minik8s.apiserver import _redaction
-from minik8s.apiserver.metrics import Labels, Metrics
+from minik8s.apiserver.metrics import Labels, Metrics, RequestTerminated
 from minik8s.apiserver.negotiation import PROTOBUF_TYPE, prefers_protobuf, prefers_yaml
 from minik8s.apiserver.pieces import PIECE_BYTES, whole
-from minik8s.apiserver.request import AuditRecorder, Request, RequestInfo
+from minik8s.apiserver.request import AuditRecorder, Request
 from minik8s.apiserver.response import JSON, PROTOBUF, Response, Stream, error_response
 
 log = logging.getLogger(__name__)
 #: How long a request keeps its flow-control seats while a large response is being sent.
 _SENDING_SECONDS = 1.0
+#: The verbs that upstream's metrics name otherwise than authorization does.
+_METRIC_VERBS = {"create": "POST", "update": "PUT", "deletecollection": "DELETE"}
 
 
 async def write_response(request: Request, response: Response | Stream, metrics: Metrics) -> None:
@@ -49,7 +51,10 @@ async def write_response(request: Request, response: Response | Stream, metrics:
         if len(response.body) > PIECE_BYTES:
             # Sending is a good part of the work, but a slow reader must not hold seats for long.
             asyncio.get_running_loop().call_later(_SENDING_SECONDS, request.release_seats)
-    metrics.observe(_labels(request.info), response.status, seconds)
+    labels = _labels(request)
+    metrics.observe(labels, response.status, seconds)
+    if request.waits and seconds is not None:
+        metrics.exclude_wait(labels, seconds, sum(request.waits))
     request.responded = True
     request.status = response.status
     await response.send(request)
@@ -103,6 +108,8 @@ async def write_error(request: Request, error: Exception, metrics: Metrics) -> N
     if not isinstance(error, StatusError):
         log.error("%s %s", request.method, request.info.path, exc_info=error)
         error = internal("the server hit a bug; see its log")
+    if isinstance(error, RequestTerminated):
+        metrics.terminations[str(error.code), *_labels(request)] += 1
     if request.info.plural in _redaction.CONFIDENTIAL:
         error = _redaction.redacted(error)
     await write_response(request, error_response(error, request), metrics)
@@ -113,11 +120,17 @@ def _record_head(audit: AuditRecorder, response: Response | Stream) -> None:
     response.headers = [*response.headers, (b"audit-id", audit.id.encode("latin-1"))]
 
 
-def _labels(info: RequestInfo) -> Labels:
+def _labels(request: Request) -> Labels:
+    info = request.info
+    verb = _METRIC_VERBS.get(info.verb) or info.verb.upper()
     if info.resource is None:
-        return ("", "", "", "", info.verb.upper(), "")
-    if info.name:
+        return ("", "", "", "", verb, "")
+    if info.subresource and info.is_long_running:
+        verb = "CONNECT"
+    elif verb == "PATCH" and "apply-patch" in request.header(b"content-type"):
+        verb = "APPLY"
+    if info.name or verb == "POST":
         scope = "resource"
     else:
         scope = "namespace" if info.namespace else "cluster"
-    return (info.group, info.plural, scope, info.subresource, info.verb.upper(), info.version)
+    return (info.group, info.plural, scope, info.subresource, verb, info.version)

@@ -5,6 +5,7 @@
 import asyncio
 import logging
 
+from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.retrylog import RetryLog
@@ -33,6 +34,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     entries = registry.selected(options.controllers.split(","))
     config = Config.load(options.kubeconfig or None)
     health = HealthServer.from_options(options)
+    health.constant_metrics = BUILD_INFO
     health.expect_check("informer-sync")
     await health.start()
     async with Client(config, user_agent=_USER_AGENT) as client:

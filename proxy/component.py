@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from minik8s.apimachinery.addresses import address, by_family
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.process import first_failure
@@ -257,6 +258,7 @@ def _health_servers(options: Options, proxiers: list[Proxier], dns: "DnsServer |
     healthz = HealthServer(*split_address(options.healthz_bind_address, _HEALTHZ_PORT), metrics=False)
     with_metrics = HealthServer(*split_address(options.metrics_bind_address, _METRICS_PORT))
     with_metrics.add_text("/proxyMode", options.proxy_mode)
+    with_metrics.constant_metrics = BUILD_INFO
 
     def first_sync() -> str | None:
         return None if all(proxier.synced for proxier in proxiers) else "not synced yet"

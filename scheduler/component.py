@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
@@ -176,6 +177,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
     enter(world)
     client = Client(Config.load(options.kubeconfig or None), user_agent="kube-scheduler")
     health = HealthServer.from_options(options)
+    health.constant_metrics = BUILD_INFO
     deduplicate = Deduplicator()
     # Extenders, which only a configuration file can add, are sent whole pods.
     factory = InformerFactory(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import served
 from minik8s.apiserver.aggregation import priorities
+from minik8s.apiserver.aggregation._metrics import AvailabilityCollector
 from minik8s.apiserver.aggregation.priorities import Priority
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
@@ -34,6 +35,7 @@ class Aggregator:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._apiservices = context.endpoint("apiregistration.k8s.io", "apiservices")
+        self.availability = AvailabilityCollector(self._apiservices)
         self._built_in = _BUILT_IN_PROVIDERS if context.options.enable_resource_metrics else {}
         self._providers: dict[str, Provider | ResourceMetricsApi] = {}
         self._providers.update((name, factory(context)) for name, factory in self._built_in.items())
@@ -54,6 +56,7 @@ class Aggregator:
             obj = None if entry is None else self._apiservices.decode_entry(entry)
             if obj is None:
                 self._priorities.pop(name, None)
+                self.availability.forget(name)
             else:
                 self._priorities[name] = Priority(obj["spec"]["groupPriorityMinimum"], obj["spec"]["versionPriority"])
 
@@ -62,7 +65,10 @@ class Aggregator:
                 if extension is None:
                     self._replace(name, self._new_provider(obj))
                 else:
+                    was_available = extension.available
                     extension.update(obj)
+                    if was_available and not extension.available:
+                        self.availability.became_unavailable(obj)
             elif extension is not None:
                 fallback = self._built_in.get(name)
                 self._replace(name, fallback(self._context) if fallback else None)

@@ -6,17 +6,21 @@ version.
 
 import hmac
 import logging
-from collections.abc import Sequence
+import time
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from minik8s.apimachinery import errors
 from minik8s.apiserver.authentication import tokenfile, websocket, x509
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken, ServiceAccountTokens
+from minik8s.apiserver.metrics import Family, Histogram, histogram
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.user import ANONYMOUS, UNAUTHENTICATED_GROUP, TokenAuthenticator, User
 
 log = logging.getLogger(__name__)
 NOBODY = User(ANONYMOUS, (UNAUTHENTICATED_GROUP,))
+#: Upstream's buckets for the remaining lifetime of client certificates: from half an hour to a year, in seconds.
+_LIFETIME_BOUNDS = (0, 1800, 3600, 7200, 21600, 43200, *(days * 86400 for days in (1, 2, 4, 7, 30, 90, 180, 360)))
 
 
 class Authenticator:
@@ -36,11 +40,23 @@ class Authenticator:
         self._tokens = tokenfile.read(token_file) if token_file else {}
         self._accounts = accounts
         self._others = others
+        self._certificate_lifetimes = Histogram(_LIFETIME_BOUNDS)
+
+    def collect(self) -> Iterator[Family]:
+        """Yield the metric of client certificates' expiry."""
+        yield histogram(
+            "apiserver_client_certificate_expiration_seconds",
+            "Remaining lifetime of the client certificate that authenticated a request.",
+            (),
+            {(): self._certificate_lifetimes},
+        )
 
     async def authenticate(self, request: Request) -> User:
         """Return the request's user, who may be anonymous. Raises 401 for invalid credentials."""
         user = self._certificate_user(request)
         if user is not None:
+            if isinstance(user, x509.CertificateUser):
+                self._certificate_lifetimes.observe(user.not_after - time.time())
             return user
         authorization = request.header(b"authorization")
         if authorization:

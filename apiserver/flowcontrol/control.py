@@ -5,6 +5,7 @@ therefore do not lend idle seats, and a large list is not capped at ten seats.
 """
 
 import asyncio
+import time
 from functools import partial
 from math import ceil
 from typing import Any
@@ -20,6 +21,7 @@ from minik8s.apiserver.flowcontrol import defaults
 from minik8s.apiserver.flowcontrol.metrics import FlowControlCollector
 from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Limits, PriorityLevel, Ticket
 from minik8s.apiserver.flowcontrol.schemas import FlowSchema, in_order
+from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.apiserver.request import Receive, Request
 from minik8s.componentbase.world import current_world
 
@@ -68,7 +70,7 @@ class FlowControl:
         try:
             ticket = level.enter(flow, 1 if request.info.name else self._width(request), current_world().monotonic())
         except FullError:
-            raise too_many_requests("Too many requests, please try again later.") from None
+            raise _rejection() from None
         request.release_seats = partial(_leave, level, ticket)
         if ticket.began is None:
             await self._wait(request, level, ticket)
@@ -112,15 +114,17 @@ class FlowControl:
         if connection is not None:
             connection.on_lost(lambda: _wake(ticket))
         reason = "cancelled"
+        queued = time.perf_counter()
         try:
             async with asyncio.timeout(self._max_wait):
                 await wake
         except TimeoutError:
             reason = "time-out"
+        request.waits.append(time.perf_counter() - queued)
         if ticket.began is None:
             level.count(ticket.flow, reason)
             request.release_seats()
-            raise too_many_requests("Too many requests, please try again later.")
+            raise _rejection()
 
     def _classify(self, request: Request) -> tuple[PriorityLevel, Flow, Any]:
         """Classify a request: return its priority level, its flow, and the response headers that identify them."""
@@ -228,6 +232,11 @@ def _listed_objects(request: Request, cache: ResourceCache) -> int:
     is_paged = has_limit and request.info.verb == "list" and query.get("resourceVersion") != "0"
     is_filtered = fields or query.get("labelSelector")
     return min(count, int(limit) or count) if is_paged and not is_filtered else count
+
+
+def _rejection() -> RequestTerminated:
+    error = too_many_requests("Too many requests, please try again later.")
+    return RequestTerminated(error.code, error.reason, error.message, error.details)
 
 
 def _leave(level: PriorityLevel, ticket: Ticket) -> None:

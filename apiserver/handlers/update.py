@@ -101,6 +101,7 @@ async def admitted_update(
         "UPDATE", endpoint.resource, new, current, request.user,
         namespace=info.namespace, name=info.name, subresource=info.subresource, dry_run=options.dry_run,
         verb=info.verb, options=options, warnings=request.warnings, annotations=request.annotations,
+        waits=request.waits,
     )  # fmt: skip
     await chain.admit(attributes)
     dedup_owner_references(request, new, admitted=True)

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, Protocol
 import orjson
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.etcd_raft.client import (
     Compacted,
     Compare,
@@ -103,7 +104,7 @@ def store_error(error: EtcdError) -> StatusError:
         return StatusError(500, "", text)
     if isinstance(error, DeadlineExceeded):
         text = "Timeout: request did not complete within requested timeout - context deadline exceeded"
-        return StatusError(504, "Timeout", text, {})
+        return RequestTerminated(504, "Timeout", text, {})
     if isinstance(error, Unavailable):
         return StatusError(500, "", "etcdserver: request timed out" if error.maybe_applied else error.details)
     return StatusError(500, "", error.details)

@@ -26,19 +26,26 @@ def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, i
 
     ``volumes`` maps emptyDir names, and ``containers`` container names, to the bytes that they use.
     """
+    return violation(pod, volumes, containers)[1]
+
+
+def violation(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, int]) -> tuple[str, str]:
+    """Return the eviction signal and the message of :func:`exceeded`; both are empty if no limit is exceeded."""
     sources = empty_dirs(pod)
     for name, source in sources.items():
         limit = source.get("sizeLimit") or "0"
         if 0 < quantity.value(limit) < volumes.get(name, 0):
-            return f'Usage of EmptyDir volume "{name}" exceeds the limit "{limit}". '
+            return "emptydirfs.limit", f'Usage of EmptyDir volume "{name}" exceeds the limit "{limit}". '
 
     on_disk = sum(size for name, size in volumes.items() if not sources[name].get("medium"))
     pod_limit = podresources.pod_limits(pod).get(_STORAGE)
     if pod_limit is not None and pod_limit.value < on_disk + sum(containers.values()):
-        return f"Pod ephemeral local storage usage exceeds the total limit of containers {pod_limit}. "
+        message = f"Pod ephemeral local storage usage exceeds the total limit of containers {pod_limit}. "
+        return "ephemeralpodfs.limit", message
     for container in spec.every_container(pod):
         name = container["name"]
         limit = limits(container).get(_STORAGE, "0")
         if 0 < quantity.value(limit) < containers.get(name, 0):
-            return f'Container {name} exceeded its local ephemeral storage limit "{limit}". '
-    return ""
+            message = f'Container {name} exceeded its local ephemeral storage limit "{limit}". '
+            return "ephemeralcontainerfs.limit", message
+    return "", ""

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import current_world
+from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
@@ -156,7 +157,7 @@ class EvictionManager:
             if not self._is_critical(pod):
                 message = ranking.message(pod, threshold, observations, usage.get(pod["metadata"]["uid"], {}))
                 self._status_manager.set_disruption_condition(pod, message)
-                self._evict(workers, pod, message, self._grace_period(pod, threshold))
+                self._evict(workers, pod, threshold.signal, message, self._grace_period(pod, threshold))
                 return
         log.error("no evictable pod found")
 
@@ -173,8 +174,9 @@ class EvictionManager:
             if self._is_critical(pod):
                 continue
             pod_usage = usage[pod["metadata"]["uid"]]
-            if message := limits.exceeded(pod, pod_usage.volumes, pod_usage.containers):
-                self._evict(workers, pod, message, _IMMEDIATE_GRACE)
+            signal, message = limits.violation(pod, pod_usage.volumes, pod_usage.containers)
+            if signal:
+                self._evict(workers, pod, signal, message, _IMMEDIATE_GRACE)
                 evicted = True
         return evicted
 
@@ -184,10 +186,11 @@ class EvictionManager:
             return _IMMEDIATE_GRACE
         return min(spec.termination_grace(pod), max(_IMMEDIATE_GRACE, self._options.eviction_max_pod_grace_period))
 
-    def _evict(self, workers: PodWorkers, pod: Object, message: str, grace: int) -> None:
+    def _evict(self, workers: PodWorkers, pod: Object, signal: str, message: str, grace: int) -> None:
         log.warning("%s is evicted: %s", spec.full_name(pod), message)
         self._last_evicted = pod["metadata"]["uid"]
-        workers.fail(pod, EVICTED, message, grace)
+        if workers.fail(pod, EVICTED, message, grace):
+            operations().evictions[signal] += 1
 
     # --- measuring ----------------------------------------------------------------------------------------------
 

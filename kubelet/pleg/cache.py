@@ -5,9 +5,11 @@ Each runtime event refreshes one entry, and a slow relist catches missed events.
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable
 
 from minik8s.componentbase.retrylog import RetryLog
+from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import (
@@ -135,6 +137,13 @@ class PLEG:
 
     async def relist(self) -> None:
         """List all sandboxes and containers, and refresh those that differ from the cache."""
+        started = time.perf_counter()
+        try:
+            await self._relist()
+        finally:
+            operations().relists.observe(time.perf_counter() - started)
+
+    async def _relist(self) -> None:
         sandboxes = {s.id: s for s in await self._runtime.list_pod_sandbox()}
         containers = {c.id: c for c in await self._runtime.list_containers()}
         for id in sandboxes | self._sandboxes:

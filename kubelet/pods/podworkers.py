@@ -4,7 +4,7 @@ import asyncio
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.events import RecordEvent
-from minik8s.kubelet.pods.worker import PodWorker
+from minik8s.kubelet.pods.worker import PodWorker, Stage
 from minik8s.kubelet.status.manager import StatusManager
 
 
@@ -36,10 +36,16 @@ class PodWorkers:
         """
         return [w.pod for w in self._workers.values() if w.holds_resources and not w.removed]
 
-    def fail(self, pod: Object, reason: str, message: str, grace: int) -> None:
-        """Fail a running pod and record an event. Its containers get at most ``grace`` seconds to stop."""
+    def fail(self, pod: Object, reason: str, message: str, grace: int) -> bool:
+        """Fail a running pod and record an event. Its containers get at most ``grace`` seconds to stop.
+
+        Return False if the pod was terminating already.
+        """
         self._record_event(pod, "Warning", reason, message)
-        self._workers[pod["metadata"]["uid"]].reject(reason, message, grace)
+        worker = self._workers[pod["metadata"]["uid"]]
+        was_running = worker.stage is Stage.SYNCING
+        worker.reject(reason, message, grace)
+        return was_running
 
     def wake(self, uid: str) -> None:
         worker = self._workers.get(uid)

@@ -6,6 +6,7 @@ its steps never overlap, while different pods run concurrently.
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from enum import Enum
@@ -17,6 +18,7 @@ from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
@@ -90,6 +92,7 @@ class PodWorker:
         self._interruptible = Interruptible()
         self._timer: asyncio.TimerHandle | None = None
         self._retries = 0
+        self._update_type = "create"  # what has caused the next sync, for the metrics
         self._causes = tracehooks.Causes()
         self._causes.add()
         self._milestones: Milestones | None = None
@@ -115,6 +118,8 @@ class PodWorker:
 
     def update(self, pod: Object) -> None:
         self.renew(pod)
+        if self._update_type == "sync":
+            self._update_type = "update"
         self._causes.add()
         if spec.is_deleting(pod):
             self._interruptible.interrupt()
@@ -123,6 +128,7 @@ class PodWorker:
     def deleted(self) -> None:
         """Terminate and clean up the pod, because it no longer exists in the API."""
         self.removed = True
+        self._update_type = "kill"
         self._causes.add()
         self._interruptible.interrupt()
         self.wake()
@@ -132,6 +138,7 @@ class PodWorker:
         if self.stage is Stage.SYNCING:
             self._rejection = (reason, message)
             self._max_grace_period = grace
+            self._update_type = "kill"
             self.stage = Stage.TERMINATING
             self._interruptible.interrupt()
             self.wake()
@@ -171,7 +178,7 @@ class PodWorker:
                 with self._causes.resume(None, "syncPod", __name__, self.pod["metadata"]["name"]) as span:
                     if span is not None:
                         self._trace_milestones(span)
-                    delay = await self._step()
+                    delay = await self._timed_step()
                     if span is not None and self._is_starting():
                         self._causes.defer()  # the probe or exit that wakes us next belongs to the same trace
                 self._retries = 0
@@ -203,6 +210,15 @@ class PodWorker:
     def _retry_delay(self) -> float:
         self._retries += 1
         return _RETRY.delay(self._retries - 1)
+
+    async def _timed_step(self) -> float | None:
+        durations = operations().pod_syncs[self._update_type]
+        self._update_type = "sync"
+        started = time.perf_counter()
+        try:
+            return await self._step()
+        finally:
+            durations.observe(time.perf_counter() - started)
 
     async def _step(self) -> float | None:
         if self.stage is Stage.SYNCING:

@@ -17,6 +17,7 @@ from starlette.responses import PlainTextResponse, Response
 
 from minik8s.apimachinery.volumes import claims_of
 from minik8s.componentbase.ratesampler import RateSampler
+from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import sample
@@ -89,12 +90,13 @@ def metrics(kubelet: "Host") -> Handler:
         return FsStatsCache(inodes=True)
 
     async def handler(request: Request) -> Response:
-        from minik8s.kubelet.stats.exposition import kubelet_metrics, volume_metrics
+        from minik8s.kubelet.stats.exposition import kubelet_metrics, operation_metrics, volume_metrics
 
         claims = _mounted_claims(kubelet)
         stats = await cache().get(claims.values())
         volumes = volume_metrics({claim: stats[path] for claim, path in claims.items() if path in stats})
-        return Response(kubelet_metrics(kubelet.options.node_name, kubelet.cache.running()) + volumes, media_type=_TEXT)
+        own = kubelet_metrics(kubelet.options.node_name, kubelet.cache.running()) + operation_metrics(operations())
+        return Response(own + volumes, media_type=_TEXT)
 
     return handler
 

@@ -8,6 +8,9 @@ from collections.abc import Iterable, Mapping
 
 from prometheus_client import generate_latest
 
+from minik8s.apimachinery.release import BUILD_INFO
+from minik8s.componentbase.histogram import Histogram
+from minik8s.kubelet._metrics import Operations
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
 from minik8s.kubelet.cri.api import ContainerStatus
 from minik8s.kubelet.probes.metrics import BUCKETS, ProbeCounts
@@ -32,6 +35,9 @@ ERROR = Family("resource_scrape_error", "gauge", "1 if there was an error while 
 
 _PROBE_TOTAL = Family("prober_probe_total", "counter", "[BETA] Runs of a container's probe, by result.")
 _PROBE_DURATION = Family("prober_probe_duration_seconds", "histogram", "[ALPHA] Duration of successful probes.")
+_RELIST = Family("kubelet_pleg_relist_duration_seconds", "histogram", "[ALPHA] Duration of the PLEG's relists.")
+_POD_SYNC = Family("kubelet_pod_worker_duration_seconds", "histogram", "[ALPHA] Duration of one sync of a pod.")
+_EVICTIONS = Family("kubelet_evictions", "counter", "[ALPHA] Evicted pods, by eviction signal.")
 #: A field of FsStats -> its family.
 _VOLUME_STATS = {
     field: Family(f"kubelet_volume_stats_{name}", "gauge", f"[ALPHA] {text}")
@@ -97,7 +103,26 @@ def kubelet_metrics(node_name: str, running: list[ContainerStatus]) -> str:
     containers = Family("kubelet_running_containers", "gauge", "Containers by state.")
     scrape.add(containers, {"container_state": "running"}, len(running))
     scrape.add(Family("kubelet_node_name", "gauge", "Always 1; the label names the node."), {"node": node_name}, 1)
-    return generate_latest().decode() + scrape.render()
+    return generate_latest().decode() + scrape.render() + BUILD_INFO
+
+
+def operation_metrics(operations: Operations) -> str:
+    """Render the durations of the kubelet's relists and pod syncs, and its evictions."""
+    scrape = Scrape()
+    _add_histogram(scrape, _RELIST, {}, operations.relists)
+    for update_type, durations in sorted(operations.pod_syncs.items()):
+        _add_histogram(scrape, _POD_SYNC, {"operation_type": update_type}, durations)
+    for signal, count in sorted(operations.evictions.items()):
+        scrape.add(_EVICTIONS, {"eviction_signal": signal}, count)
+    # prometheus-client ends the name of every counter in _total, which upstream's lacks.
+    return scrape.render().replace(f" {_EVICTIONS.name}_total ", f" {_EVICTIONS.name} ")
+
+
+def _add_histogram(scrape: Scrape, family: Family, labels: dict[str, str], histogram: Histogram) -> None:
+    for bound, count in histogram.buckets():
+        scrape.add(family, {**labels, "le": bound}, count, suffix="_bucket")
+    scrape.add(family, labels, histogram.total, suffix="_sum")
+    scrape.add(family, labels, sum(histogram.counts), suffix="_count")
 
 
 def volume_metrics(volumes: Mapping[tuple[str, str], FsStats]) -> str:

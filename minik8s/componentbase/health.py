@@ -41,6 +41,8 @@ class HealthServer:
         self._awaited: set[str] = set()
         self._slis = HealthMetrics()
         self._texts: dict[str, str] = {}
+        #: Metrics that never change, in Prometheus' text format, to append to ``/metrics``.
+        self.constant_metrics = ""
         self._server: object | None = None
         self._task: asyncio.Task[None] | None = None
 
@@ -94,7 +96,7 @@ class HealthServer:
             # Imported on the first scrape: most processes of a short-lived cluster are never scraped.
             from prometheus_client import generate_latest
 
-            return 200, generate_latest(current_world().metrics_registry).decode(), MEDIA_TYPE
+            return 200, generate_latest(current_world().metrics_registry).decode() + self.constant_metrics, MEDIA_TYPE
         if path == "/metrics/slis" and self._metrics:
             return 200, self._slis.render(), MEDIA_TYPE
         if path in self._texts:

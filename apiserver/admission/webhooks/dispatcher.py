@@ -8,7 +8,8 @@ Upstream: ``dispatcher.go`` of both webhook plugins.
 import asyncio
 import logging
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError, quote
@@ -27,6 +28,16 @@ from minik8s.componentbase.tracing import tracehooks
 
 log = logging.getLogger(__name__)
 _SPAN_NAMES = {"admit": "Call mutating webhook", "validating": "Call validating webhook"}
+
+
+@contextmanager
+def _waiting(attributes: Attributes) -> Iterator[None]:
+    """Record the time in the block as spent waiting for webhooks."""
+    started = time.perf_counter()
+    try:
+        yield
+    finally:
+        attributes.waits.append(time.perf_counter() - started)
 
 
 class WebhookDispatcher:
@@ -54,7 +65,8 @@ class WebhookDispatcher:
             if row is None:
                 continue
             call_id = audit_annotations.call_id(attributes, index)
-            response = await self._invoke(hook, row, attributes, call_id)
+            with _waiting(attributes):
+                response = await self._invoke(hook, row, attributes, call_id)
             patch = [] if response is None else response.patch
             changed = bool(patch) and await self._patch(hook, attributes, row, patch)
             audit_annotations.mutated(attributes, hook, call_id, patch, changed=changed)
@@ -72,7 +84,9 @@ class WebhookDispatcher:
         if not matched:
             return
         calls = [self._invoke(*match, attributes, f"round_0_index_{index}") for index, match in enumerate(matched)]
-        for outcome in await asyncio.gather(*calls, return_exceptions=True):
+        with _waiting(attributes):
+            outcomes = await asyncio.gather(*calls, return_exceptions=True)
+        for outcome in outcomes:
             if isinstance(outcome, BaseException):
                 raise outcome
 

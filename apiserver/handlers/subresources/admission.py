@@ -16,7 +16,7 @@ async def admit_created(
     attributes = Attributes(
         "CREATE", endpoint.resource, obj, None, request.user,
         namespace=request.info.namespace, name=name, subresource=part, dry_run=options.dry_run, options=options,
-        warnings=request.warnings, annotations=request.annotations,
+        warnings=request.warnings, annotations=request.annotations, waits=request.waits,
     )  # fmt: skip
     await context.admission.admit(attributes)
     await context.admission.validate(attributes)
@@ -31,7 +31,7 @@ async def admit_connection(request: Request, endpoint: Endpoint, context: Contex
     attributes = Attributes(
         "CONNECT", endpoint.resource, connect_options, None, request.user,
         namespace=info.namespace, name=info.name, subresource=info.subresource,
-        warnings=request.warnings, annotations=request.annotations,
+        warnings=request.warnings, annotations=request.annotations, waits=request.waits,
     )  # fmt: skip
     await context.admission.admit(attributes)
     await context.admission.validate(attributes)

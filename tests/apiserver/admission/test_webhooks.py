@@ -14,6 +14,7 @@ from tests.apiserver.extensions.made import definition, instance
 from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish, until_gone
 from tests.apiserver.harness import ApiServer, Pki
 from tests.apiserver.manifests import pod
+from tests.scrapes import total
 from tests.waiting import eventually_async
 
 _KINDS = "/apis/admissionregistration.k8s.io/v1"
@@ -94,6 +95,25 @@ async def test_webhook_denial_message_reaches_the_client(
         'rejection_code="403",type="validating"}'
     )
     assert counted in (await api.http.get("/metrics")).text
+
+
+@pytest.mark.parametrize("kind", ["mutating", "validating"])
+async def test_sli_latency_excludes_the_time_in_webhooks(
+    api: Api, hooks: WebhookServer, configure: Configure, namespace: str, kind: str
+) -> None:
+    async def excluded_and_in_webhook() -> tuple[float, float]:
+        text = (await api.http.get("/metrics")).text
+        whole, sli = (
+            total(text, f"apiserver_request_{name}duration_seconds_sum", verb="POST") for name in ("", "sli_")
+        )
+        return whole - sli, total(text, "apiserver_admission_webhook_admission_duration_seconds_sum")
+
+    await configure(kind, {"clientConfig": hooks.on("/deny", deny("no maps here"))})
+    excluded_before, in_webhook_before = await excluded_and_in_webhook()
+    await api.create(_maps(namespace), _map(), code=403)
+    excluded, in_webhook = await excluded_and_in_webhook()
+
+    assert excluded - excluded_before >= in_webhook - in_webhook_before > 0
 
 
 async def test_admission_review_carries_the_user_and_the_operation(

@@ -15,6 +15,7 @@ from minik8s.apimachinery.meta import Object
 from tests.apiserver.aggregation.sample import Sample, reply
 from tests.apiserver.conftest import ANY_STORE, Api, Kubectl, kubectl_binaries
 from tests.apiserver.harness import TOKEN, ApiServer, Pki
+from tests.scrapes import total
 from tests.waiting import eventually_async
 
 pytestmark = ANY_STORE
@@ -209,6 +210,9 @@ async def test_an_unavailable_extension_server_is_reported_and_recovers(api: Api
     assert condition["message"] == f"failing or missing response from {url}: bad status from {url}: 500"
     response = await api.http.get(path)
     assert (response.status_code, response.text) == (503, "service unavailable\n")
+    metrics = (await api.http.get("/metrics")).text
+    assert total(metrics, "aggregator_unavailable_apiservice", name=name) == 1
+    assert total(metrics, "aggregator_unavailable_apiservice_total", name=name, reason="FailedDiscoveryCheck") == 1
     sample.broken = None
     await until(api, name, "Passed")  # recovers without intervention
     subsets = (await api.get(endpoints))["subsets"]
@@ -218,6 +222,7 @@ async def test_an_unavailable_extension_server_is_reported_and_recovers(api: Api
     await api.patch(endpoints, {"subsets": subsets})
     await until(api, name, "Passed")
     assert (await api.get(path))["kind"] == "FlunderList"
+    assert f'aggregator_unavailable_apiservice{{name="{name}"}} 0' in (await api.http.get("/metrics")).text
 
 
 @pytest.mark.binary("kubectl")

@@ -13,6 +13,7 @@ from minik8s.apiserver.flowcontrol.defaults import GROUP
 from tests.apiserver.conftest import Api, http_client
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.apiserver.manifests import config_map, pod
+from tests.scrapes import total
 from tests.waiting import eventually_async
 
 BASE = "/api/v1/namespaces/default"
@@ -105,6 +106,17 @@ async def test_a_saturated_priority_level_does_not_delay_other_levels(narrow: Ap
         await waiting
 
 
+async def test_sli_latency_excludes_the_time_in_a_queue(narrow: ApiServer) -> None:
+    async with client(narrow, TOKEN) as admin, client(narrow, "plain-token") as plain:
+        async with seat_taken(narrow):
+            waiting = asyncio.create_task(plain.get(f"{BASE}/limitranges"))
+            await until(admin, 'current_inqueue_requests{priority_level="global-default"} 1')
+        await waiting
+        text = (await admin.http.get("/metrics")).text
+    whole = total(text, "apiserver_request_duration_seconds_sum", resource="limitranges")
+    assert 0 < total(text, "apiserver_request_sli_duration_seconds_sum", resource="limitranges") < whole
+
+
 async def test_a_request_with_a_slow_body_releases_its_seat(narrow: ApiServer) -> None:
     """Otherwise a few dozen such requests could lock out every user of their priority level."""
     context, body = ssl.create_default_context(cafile=str(narrow.pki.ca)), json.dumps(config_map("slow")).encode()
@@ -150,6 +162,8 @@ async def test_a_level_without_queues_rejects_with_retry_after(narrow: ApiServer
         # Upstream's headers that show how a request was classified.
         assert answer.headers["x-kubernetes-pf-flowschema-uid"] == made["metadata"]["uid"]
         assert answer.headers["x-kubernetes-pf-prioritylevel-uid"] == level["metadata"]["uid"]
+        text = (await admin.http.get("/metrics")).text
+        assert total(text, "apiserver_request_terminations_total", code="429", resource="configmaps", verb="LIST") == 1
         await admin.call("DELETE", f"{SCHEMAS}/plain")
 
 

@@ -7,13 +7,21 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
 from minik8s.kubelet.thresholds import Observations
 from tests.kubelet.conftest import Node, condition
+from tests.kubelet.server.client import KubeletClient
+from tests.scrapes import total
 
 SOON = "--housekeeping-interval=50ms"
+
+
+async def evictions(node: Node, signal: str) -> float:
+    _, metrics = await KubeletClient(node).get("/metrics")
+    return total(metrics, "kubelet_evictions", eviction_signal=signal)
 
 
 async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Node) -> None:
     kubelet = await node.start(SOON)
     volumes = [{"name": "scratch", "emptyDir": {"sizeLimit": "1Mi"}}]
+    before = await evictions(node, "emptydirfs.limit")
     pod = await node.create("greedy", volumes=volumes, terminationGracePeriodSeconds=600)
     await node.create("modest", volumes=volumes)
     await node.running("greedy")
@@ -29,6 +37,7 @@ async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Node) -> N
 
     assert (await node.until("an event", told))[0]["message"] == said
     assert condition((await node.get("modest")) or {}, "Ready") == "True"
+    assert await evictions(node, "emptydirfs.limit") == before + 1
 
 
 async def test_the_runtime_measures_only_the_writable_layers_that_have_a_limit(node: Node) -> None:
@@ -72,11 +81,13 @@ async def test_memory_pressure_evicts_and_rejects_best_effort_pods(node: Node) -
     await node.create("asked", asked)
     await node.running("plain")
     await node.running("asked")
+    before = await evictions(node, "memory.available")
     short = True
     gone = await node.pod("plain", "evicted", lambda p: p["status"]["phase"] == "Failed")
     assert gone["status"]["reason"] == "Evicted"
     start = "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. "
     assert gone["status"]["message"].startswith(start)
+    assert await evictions(node, "memory.available") == before + 1
     await node.pod("plain", "told to be no fault of its own", lambda p: condition(p, "DisruptionTarget") == "True")
 
     async def told() -> bool:

@@ -9,6 +9,7 @@ import pytest
 
 from tests.kubelet.conftest import Node, state
 from tests.kubelet.server.client import KubeletClient, target
+from tests.scrapes import total
 
 
 @pytest.fixture
@@ -278,7 +279,11 @@ async def test_metrics_and_stats_endpoints_are_served(node: Node, web: KubeletCl
     summary = json.loads((await web.get("/stats/summary"))[1])
     assert summary["node"]["nodeName"] == node.name
     assert summary["pods"][0]["memory"]["workingSetBytes"] == 4096
-    assert "kubelet_running_pods 1" in (await web.get("/metrics"))[1]
+    _, metrics = await web.get("/metrics")
+    assert "kubelet_running_pods 1" in metrics
+    assert total(metrics, "kubernetes_build_info") == 1
+    assert total(metrics, "kubelet_pleg_relist_duration_seconds_bucket", le="+Inf") >= 1
+    assert total(metrics, "kubelet_pod_worker_duration_seconds_bucket", operation_type="create", le="+Inf") >= 1
     config = json.loads((await web.get("/configz"))[1])["kubeletconfig"]
     assert config["port"] == node.port
 
