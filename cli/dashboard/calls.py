@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, cast
 import orjson
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from minik8s.cli.dashboard import _creating, _forwarding, _rollback, _secrets, editing
+from minik8s.cli.dashboard import _creating, _forwarding, _rollback, _secrets, _steps, editing
 from minik8s.cli.dashboard.processes import LocalProcesses
 from minik8s.cli.local import _stopped
 from minik8s.cli.printers import tracerows
@@ -67,6 +67,7 @@ class Calls:
             "topology": self._topology,
             "why": self._diagnose,
             "trace": self._trace,
+            "source": _steps.read_source,
         }
 
     async def serve(self, socket: WebSocket) -> None:
@@ -152,7 +153,8 @@ class Calls:
         trace = await self._client.json("GET", path)
         rows = tracerows.rows(trace["spans"], everything=everything)
         return {
-            "rows": [{"span": row.span, "depth": row.depth, "text": row.text, "problem": row.problem} for row in rows],
+            "rows": [_describe_row(row) for row in rows],
+            "sources": [source for source in {row.span["source"] for row in rows} if _steps.source_file(source)],
             "pods": [
                 {**history._asdict(), "milestones": [milestone._asdict() for milestone in history.milestones]}
                 for history in pod_histories(trace["spans"])
@@ -184,6 +186,17 @@ class Calls:
                     yield bytes([channel]) + data
             finally:
                 forwarding.cancel()
+
+
+def _describe_row(row: tracerows.Row) -> dict[str, Any]:
+    return {
+        "span": row.span,
+        "depth": row.depth,
+        "text": row.text,
+        "problem": row.problem,
+        "explanation": _steps.explain(row.span),
+        "scores": _steps.scores(row.span),
+    }
 
 
 def _describe_error(error: Exception) -> dict[str, Any]:

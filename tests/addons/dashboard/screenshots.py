@@ -30,6 +30,8 @@ def main():
         subprocess.run(trace, env=cluster.environment, cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
         browser.open(address, "traces")
         browser.find("td.name a").click()
+        browser.emulate(1280, 1200)
+        browser.run("arguments[0].scrollIntoView({block: 'center'})", browser.find(".scores"))
         shoot("dashboard-trace", None, "kubelet", "kube-scheduler", scheme="dark", height=1200)
 
         cluster.apply(ROOT / "examples/05-shop.yaml", HERE / "broken.yaml")

@@ -1,5 +1,6 @@
 """Each view in headless Chromium: what it shows, that it follows the cluster, and that it is accessible."""
 
+import json
 import re
 import signal
 
@@ -216,9 +217,35 @@ def test_write_after_switching_tracing_on_appears_as_a_waterfall(browser, addres
     browser.find("button.span").click()
     browser.shows("Process apiserver", within=".span-details")
     assert browser.violations() == []
+    browser.shows("The scheduler rules out the nodes", within=".explanation")
+    browser.click("apiserver/handlers/create.py")
+    browser.shows("apiserver/handlers/create.py", "from minik8s.", within="dialog")
+    assert browser.violations() == []
+    browser.click("Close")
+    browser.run("scrollTo(0, 0)")
     browser.click("All spans")
     eventually(lambda: re.search(r"(\b\d+) of \1 spans shown", browser.text(".heading")), "every span has a row")
+    assert browser.run("return document.querySelectorAll('li.span-row:not(:has(.explanation))').length") == 0
     shop.delete("pod/traced")
+
+
+def test_scheduler_scores_are_a_table(browser, address, shop):
+    """The cluster has one node, which is never scored, so the test uploads the span."""
+    scores = ["b: TaintToleration 300, ImageLocality 12", "a: TaintToleration 300, ImageLocality 0"]
+    span = {
+        "traceId": "5c" * 16, "spanId": "5c" * 8, "name": "Score", "startMicros": 1, "durationMicros": 1,
+        "source": "greeter/main.py", "attributes": {"node": "b", "scores": scores},
+    }  # fmt: skip
+    shop.kubectl("replace", "--raw", "/debug/tracing", "-f", "-", input='{"enabled": true}')
+    try:
+        shop.kubectl("create", "--raw", "/debug/tracing/spans", "-f", "-", input=json.dumps({"spans": [span]}))
+    finally:
+        shop.kubectl("replace", "--raw", "/debug/tracing", "-f", "-", input='{"enabled": false}')
+
+    browser.open(address, f"trace/{span['traceId']}")
+    browser.shows("Plugin b (chosen) a TaintToleration 300 300 ImageLocality 12 0 Total 312 300", within=".scores")
+    browser.shows("greeter/main.py", within="span.path")  # not ours, so not a button
+    assert browser.violations() == []
 
 
 def test_control_plane_shows_a_new_leader_after_the_old_one_stops(browser, address, shop):

@@ -15,7 +15,7 @@ export function notify(message) {
 
 /**
  * Open a dialog `{title, body(), verb, danger, wide, run(form data)}`. It closes when `run` resolves with a notice,
- * and stays open to show what `run` throws.
+ * and stays open to show what `run` throws. Without `verb` and `run`, it only shows its body.
  */
 export function confirm(dialog) {
   [current.value, failure.value] = [dialog, ""];
@@ -23,7 +23,7 @@ export function confirm(dialog) {
 
 async function submit(event) {
   event.preventDefault();
-  if (busy.value) return;
+  if (busy.value || !current.value.run) return;
   const form = event.target;
   [busy.value, failure.value] = [true, ""];
   try {
@@ -45,8 +45,8 @@ function dialog({ title, body, verb, danger, wide }) {
       body(),
       failure.value && h("p.failure", { role: "alert" }, failure.value),
       el("div.tools",
-        button("", "Cancel", (event) => event.target.closest("dialog").close()),
-        h("button.button", { type: "submit", class: danger ? "danger" : "primary", "aria-busy": busy.value }, verb))));
+        button("", verb ? "Cancel" : "Close", (event) => event.target.closest("dialog").close()),
+        verb && h("button.button", { type: "submit", class: danger ? "danger" : "primary", "aria-busy": busy.value }, verb))));
 }
 
 export const Dialogs = () =>

@@ -1,4 +1,4 @@
-// A YAML editor, on CodeMirror, and the texts that the user has typed but not yet sent.
+// An editor, on CodeMirror, and the texts that the user has typed but not yet sent.
 import { onBeforeUnmount, onMounted, ref, shallowReactive, shallowRef, watch } from "./lib/vue.js";
 import { el, h } from "./dom.js";
 import { dark } from "./place.js";
@@ -13,15 +13,16 @@ export const NEW = "new";
 export const draftKey = (kindId, { namespace, name }) => `${kindId}/${namespace ?? ""}/${name}`;
 
 /** Create an editor in `parent`. Return functions to replace its text, set its mode and destroy it. */
-async function openEditor(parent, onEdit) {
+async function openEditor(parent, language, onEdit) {
   const { EditorView, EditorState, Compartment, Transaction, basicSetup, languages, themes } = await import("./lib/codemirror/index.js");
-  const yaml = await languages.find(({ name }) => name === "YAML").load(), mode = new Compartment();
+  const syntax = await languages.find(({ name }) => name === language).load(), mode = new Compartment();
   const typed = (update) => update.docChanged && !update.transactions.some((change) => change.annotation(Transaction.remote));
+  const light = language === "YAML" ? themes.githubLight : []; // its colour for Python's constants has too little contrast
   const view = new EditorView({
     parent,
     extensions: [
-      basicSetup, yaml, mode.of([]),
-      EditorView.contentAttributes.of({ "aria-label": "YAML", tabindex: "0" }),
+      basicSetup, syntax, mode.of([]),
+      EditorView.contentAttributes.of({ "aria-label": language, tabindex: "0" }),
       EditorView.updateListener.of((update) => typed(update) && onEdit(update.state.doc.toString())),
     ],
   });
@@ -37,19 +38,19 @@ async function openEditor(parent, onEdit) {
       view.dispatch({ changes, annotations: [Transaction.remote.of(true), Transaction.addToHistory.of(false)] });
     },
     setMode: (isDark, editable) =>
-      view.dispatch({ effects: mode.reconfigure([isDark ? themes.githubDark : themes.githubLight, EditorState.readOnly.of(!editable)]) }),
+      view.dispatch({ effects: mode.reconfigure([isDark ? themes.githubDark : light, EditorState.readOnly.of(!editable)]) }),
     destroy: () => view.destroy(),
   };
 }
 
-/** Shows `text`, and passes each version that the user types to `change`. */
+/** Shows `text`, and passes each version that the user types to `change`. `language` is YAML unless it is given. */
 export const Editor = {
-  props: ["text", "editable", "change"],
+  props: ["text", "editable", "change", "language"],
   setup(props) {
     const [element, editor] = [ref(), shallowRef()];
     let unmounted = false;
     onMounted(async () => {
-      editor.value = await openEditor(element.value, (edited) => props.change(edited));
+      editor.value = await openEditor(element.value, props.language ?? "YAML", (edited) => props.change(edited));
       if (unmounted) editor.value.destroy();
     });
     onBeforeUnmount(() => ((unmounted = true), editor.value?.destroy()));

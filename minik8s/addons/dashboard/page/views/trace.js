@@ -1,11 +1,13 @@
-// One trace as a waterfall, with the rows that `mk8s trace` prints. A row opens to show its span's attributes.
+// One trace as a waterfall, with the rows that `mk8s trace` prints, each explained. A row opens to show its span's attributes.
 import { reactive, ref } from "../lib/vue.js";
+import { confirm, notify } from "../dialogs.js";
 import { el, h, icon, text } from "../dom.js";
+import { Editor } from "../editor.js";
 import { count, micros } from "../format.js";
 import { call } from "../gateway.js";
 import { poll } from "../live.js";
 import { remembered } from "../place.js";
-import { button, card, checkbox, emptyState, facts, filterBox, heading, matchesFilter, placeholder, referenceLink } from "../widgets.js";
+import { button, card, checkbox, emptyState, facts, filterBox, heading, matchesFilter, placeholder, referenceLink, scroller } from "../widgets.js";
 
 const SERVICES = ["mk8s", "apiserver", "etcd", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy"];
 const [PAGE, TICKS, PODS] = [400, 4, 3];
@@ -13,14 +15,38 @@ const [PAGE, TICKS, PODS] = [400, 4, 3];
 const colour = (service) => ({ "--service": `var(--series-${SERVICES.indexOf(service) + 1})` });
 const process = ({ service, node }) => [service, node].filter(Boolean).join(" on ");
 
-function details({ span, problem }, origin) {
+async function openSource(path) {
+  try {
+    const code = await call("source", { path });
+    confirm({ title: path, wide: true, body: () => h(Editor, { text: code, language: "Python", editable: false }) });
+  } catch (error) {
+    notify(error.message);
+  }
+}
+
+/** Return a source file's path: as a button that opens it, if it is among the `sources` that are installed here. */
+const sourceLink = (path, sources) =>
+  sources.includes(path) ? h("button.path", { type: "button", title: `Open ${path}`, onClick: () => openSource(path) }, path) : h("span.path", { title: path }, path);
+
+/** Return the scheduler's weighted scores, with a row for each plugin and a column for each node. */
+function scoreTable(nodes) {
+  const row = (title, score) => el("tr", h("th", { scope: "row" }, title), nodes.map((node) => h("td", { class: { chosen: node.chosen } }, Math.round(100 * score(node.plugins)) / 100)));
+  const head = ({ node, chosen }) => h("th", { scope: "col", class: { chosen } }, node, chosen && " (chosen)");
+  return scroller("div.scores", "Scores", {}, el("table",
+    el("thead", el("tr", h("th", { scope: "col" }, "Plugin"), nodes.map(head))),
+    el("tbody", Object.keys(nodes[0].plugins).map((name) => row(name, (plugins) => plugins[name] ?? 0))),
+    el("tfoot", row("Total", (plugins) => Object.values(plugins).reduce((sum, score) => sum + score, 0)))));
+}
+
+function details({ span, problem, scores }, origin, sources) {
+  const attributes = Object.entries(span.attributes).filter(([key]) => key !== "scores" || !scores.length);
   return el("div.span-details", facts([
     ["Span", `${span.name} ${span.summary}`],
-    ["Source", span.source && el("code", span.source)],
+    ["Source", span.source && sourceLink(span.source, sources)],
     ["Process", process(span)],
     ["Starts at", micros(span.startMicros - origin)],
     ["Error", problem],
-    ...Object.entries(span.attributes).map(([key, value]) => [key, [value].flat().map(text).join(", ")]),
+    ...attributes.map(([key, value]) => [key, [value].flat().map(text).join(", ")]),
   ]));
 }
 
@@ -39,25 +65,27 @@ function axisFor(duration) {
   return TICKS * unit * [1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10].find((step) => TICKS * unit * step >= duration);
 }
 
-function waterfall(rows, origin, length, opened) {
+function waterfall(rows, origin, length, opened, sources) {
   const percent = (time) => `${(100 * time) / length}%`;
   const toggle = (id) => opened.delete(id) || opened.add(id);
 
   function item(row) {
-    const { span, depth, problem } = row, open = opened.has(span.spanId);
-    return h("li", { key: span.spanId, style: { ...colour(span.service), "--depth": Math.min(depth, 6) } },
+    const { span, depth, problem, explanation, scores } = row, open = opened.has(span.spanId);
+    return h("li.span-row", { key: span.spanId, style: { ...colour(span.service), "--depth": Math.min(depth, 6) } },
       h("button.span", { type: "button", class: { failed: problem, first: !depth }, "aria-expanded": open, onClick: () => toggle(span.spanId) },
         h("span.step", { title: `${process(span)}: ${row.text}` },
           el("span.dot"), el("span.hidden", `${process(span)}: `), el("span.label", row.text), problem && [icon("error_outline"), el("span.hidden", ", failed")]),
         el("span.track", h("span", { style: { left: percent(span.startMicros - origin), width: percent(span.durationMicros) } })),
-        el("span.took", micros(span.durationMicros)),
-        h("span.source", { title: span.source }, span.source)),
-      open && details(row, origin));
+        el("span.took", micros(span.durationMicros))),
+      el("span.source", sourceLink(span.source, sources)),
+      explanation && el("p.explanation", explanation),
+      scores.length > 0 && scoreTable(scores),
+      open && details(row, origin, sources));
   }
 
   const ticks = Array.from({ length: TICKS }, (_, index) => el("span", index ? micros((index * length) / TICKS) : "0"));
   return el("div.waterfall",
-    h("div.span.axis", { "aria-hidden": "true" }, el("span.step", "Step"), el("span.ticks", ticks), el("span.took", "Took"), el("span.source", "Source")),
+    h("div.span-row.axis", { "aria-hidden": "true" }, el("div.span", el("span.step", "Step"), el("span.ticks", ticks), el("span.took", "Took")), el("span.source", "Source")),
     el("ul", rows.map(item)));
 }
 
@@ -71,7 +99,7 @@ export default {
     return () => {
       const source = poll(`trace ${props.id}`, 2, load, everything.value);
       const crumbs = el("p.crumbs", h("a", { href: "#/traces" }, "Traces"), icon("chevron_right"), props.id.slice(0, 12));
-      const { rows = [], pods, spanCount, droppedSpans } = source.value ?? {};
+      const { rows = [], pods, sources, spanCount, droppedSpans } = source.value ?? {};
       if (!rows.length) {
         const gone = emptyState("search_off", "There is no such trace", "Traces are kept in memory, and only for a while.");
         return el("div", crumbs, heading("Trace"), el("div.card", (source.error?.code !== 404 && placeholder(source, "this trace")) || gone));
@@ -86,7 +114,7 @@ export default {
         milestones(pods),
         el("div.card",
           h("ul.toolbar.legend", { "aria-label": "Components" }, services.map((service) => h("li", { style: colour(service) }, el("span.dot"), service))),
-          shown.length ? waterfall(shown.slice(0, limit.value), origin, axisFor(length), opened) : emptyState("search_off", "Nothing matches the filter"),
+          shown.length ? waterfall(shown.slice(0, limit.value), origin, axisFor(length), opened, sources) : emptyState("search_off", "Nothing matches the filter"),
           shown.length > limit.value && el("div.pager", button("expand_more", "Show more", () => (limit.value += PAGE)))));
     };
   },
