@@ -56,9 +56,8 @@ def render(trace: Object, *, width: int, everything: bool = False, colour: bool 
     total = format_duration(max(span["startMicros"] + span["durationMicros"] for span in spans) - layout.origin)
     footer = [f"trace {trace['traceId']}: {len(spans)} spans in {total}"]
     if len(shown_rows) < len(spans):
-        footer.append(
-            f"{len(shown_rows)} are shown; for all, with details: mk8s trace show {trace['traceId'][:8]} --all"
-        )
+        row_count = "1 is" if len(shown_rows) == 1 else f"{len(shown_rows)} are"
+        footer.append(f"{row_count} shown; for all, with details: mk8s trace show {trace['traceId'][:8]} --all")
     if trace["droppedSpans"]:
         footer.append(f"{trace['droppedSpans']} more spans were dropped, because a buffer was full")
     return [*lines, "", *(line for text in footer for line in textwrap.wrap(text, layout.width))]
