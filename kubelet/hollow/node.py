@@ -18,6 +18,7 @@ from minik8s.kubelet import admission
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.cri.hollow import runtime
 from minik8s.kubelet.hollow import adoption, fakes, identity
+from minik8s.kubelet.hollow._prober import InstantProber
 from minik8s.kubelet.hollow.shared import NodePods, Shared
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
@@ -74,7 +75,8 @@ class HollowKubelet:
         self.workers = PodWorkers(shared.statuses, self._record_event)
         self.runtime = runtime.HollowRuntime(shared.behavior, self._pod)
         self.cache = PLEG(self.runtime, shared.layout, options.node_ips, self.workers.wake)
-        self._prober = fakes.FakeProber(self.runtime, ResultsManager(self.workers.wake), lambda *event: None)
+        prober = fakes.FakeProber if shared.options.probe_delays else InstantProber
+        self._prober = prober(self.runtime, ResultsManager(self.workers.wake), lambda *event: None)
         self._lease = NodeLease(
             shared.client,
             self.name,

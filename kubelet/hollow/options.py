@@ -23,6 +23,7 @@ class Options(Connecting, Logging):
     max_pods: int = flag(110, "maximum number of pods on each node")
     start_time: float = flag("0s", "how long a container takes to start", read=parse_start_time)
     crash_rate: float = flag("0", "crashes per container and hour", read=parse_crash_rate)
+    probe_delays: bool = flag(True, "let a probe succeed only after its initialDelaySeconds and successThreshold")
     cpu_usage: Usage = flag("10m", "CPU that a container uses: 250m, or 80% of its request", read=parse_usage)
     memory_usage: Usage = flag("32Mi", "memory that a container uses: 64Mi, or 80% of its request", read=parse_usage)
     node_lease_duration_seconds: int = flag(40, "duration of each node's Lease, which is renewed four times in it")

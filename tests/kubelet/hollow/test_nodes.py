@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 
-from minik8s.apimachinery import hollow
+from minik8s.apimachinery import hollow, meta
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.kubelet.hollow.component import HollowNodes
@@ -109,6 +109,13 @@ async def test_pod_with_init_containers_probes_and_hooks_runs_and_ends_without_t
     kubelet = node.process.kubelets[node.name]
     await node.until("worker ended", lambda: not kubelet.workers.uids)
     assert await kubelet.runtime.list_pod_sandbox() == await kubelet.runtime.list_containers() == []
+
+
+async def test_without_probe_delays_a_pod_is_ready_at_once(node):
+    await node.start("--probe-delays=false")
+    slow = {"tcpSocket": {"port": 80}, "initialDelaySeconds": 3600, "periodSeconds": 3600}
+    await node.create("web", {"startupProbe": slow, "readinessProbe": {**slow, "successThreshold": 2}})
+    await node.pod("web", "ready", lambda pod: meta.condition_is_true(pod, "Ready"))
 
 
 async def test_kubelet_admission_and_missing_config_map_act_as_on_a_real_node(node):
