@@ -138,6 +138,19 @@ def _identities(category: str, refs: Iterable[Ref], observation: Observation) ->
     return sorted({f"{category}:{ref.kind}:{generic_name(observation.alias(ref), samples)}" for ref in refs})
 
 
+def _is_for_a_sample(ref: Ref, observation: Observation, step: int) -> bool:
+    """Return whether each sample gets its own such object. One that neither names a sample nor has a hash or a random
+    part in its name is made once, and serves them all.
+    """
+    samples = {sample.name for sample in observation.applied[step]}
+    obj = observation.checkpoints[step].objects[ref].obj
+    name = generic_name(observation.alias(ref), samples)
+    values = [*meta.labels(obj).values(), *meta.annotations(obj).values()]
+    is_marked = any(samples.intersection(value.split("/")) for value in values)
+    is_named = "NAME" in name or ref.namespace in samples
+    return is_named or is_marked or "*" in name or "<" in name
+
+
 def lasting_findings(observation: Observation, step: int, title: str, seconds: float) -> Iterator[Finding]:
     """Yield the stuck finalizers and leftovers of a step, after which the run has waited for ``seconds``."""
     if stuck := stuck_finalizers(observation.checkpoints[step]):
@@ -155,14 +168,16 @@ def lasting_findings(observation: Observation, step: int, title: str, seconds: f
     is_shared = not observation.applied[step].isdisjoint(
         observation.trace.written & observation.checkpoints[step].objects.keys()
     )
-    maybe_intended = [str(ref) for ref in survivors if is_shared or ref.kind in OFTEN_KEPT]
-    if leaked := [ref for ref in survivors if str(ref) not in maybe_intended]:
+    disposable = [ref for ref in survivors if not is_shared and ref.kind not in OFTEN_KEPT]
+    leaked = [ref for ref in disposable if _is_for_a_sample(ref, observation, step)]
+    maybe_intended = [str(ref) for ref in survivors if ref not in leaked]
+    if leaked:
         advice = " Give them an owner reference, or delete them under a finalizer."
         identities = _identities("leftover", leaked, observation)
         summary = "Objects are left after deletion"
         yield Finding("leftover", summary, explanation + advice, list(map(str, leaked)), identities=identities)
     if maybe_intended:
-        advice = " They may belong to the remaining samples." if is_shared else " That is often meant for such kinds."
+        advice = " They may belong to the remaining samples." if is_shared else " That is often meant."
         yield Finding(
             "leftover", "Objects are kept after deletion", explanation + advice, maybe_intended, is_warning=True
         )

@@ -94,3 +94,11 @@ def test_a_kopf_handler_that_keeps_failing_does_not_work(progress, complaint):
     seen = Observation(Trace())
     seen.add(state(obj("Widget", "a", {"annotations": annotations}, apiVersion="x.io/v1")), 0, [WIDGET], [])
     assert never_healthy(seen).get(WIDGET) == complaint
+
+
+def test_a_leftover_that_is_made_once_for_all_samples_is_only_a_warning():
+    assert after_deletion(obj("Secret", "root-ca")) == [True]
+    assert after_deletion(obj("Secret", "ca", {"labels": {"owner": "a"}})) == [False]
+    assert after_deletion(obj("Secret", "ca", {"annotations": {"owner": "ns/a"}})) == [False]
+    assert after_deletion(obj("Secret", "ca-0123abcd")) == [False]
+    assert after_deletion(obj("Secret", "ca-x7k2p", {"generateName": "ca-"})) == [False]
