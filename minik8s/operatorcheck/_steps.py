@@ -25,7 +25,7 @@ _SHORT_NAMES = {short: resource.plural for resource in RESOURCES for short in re
 _WEBHOOK_TIMEOUT = 45.0
 #: How many edits an update tries until one is accepted, and how many are checked on their own.
 _MAX_CANDIDATES = 8
-_MAX_EDITS = 16
+_MAX_EDITS = 24
 
 
 class StepRefused(CheckError):
@@ -182,13 +182,14 @@ def _safe_edits(possible: Sequence[Edit]) -> list[Edit]:
 
 
 def single_edits(samples: Sequence[Object], setup: Sequence[Object]) -> list[tuple[Target, Edit]]:
-    """Return the edits to check one by one. The sorts and the samples take turns."""
+    """Return the edits to check one by one. The sorts, the fields of the spec and the samples take turns."""
     found = [
         (change.target, edit)
         for change in _subjects(creating(samples))
         for edit in edits(change.body, schema_of(change.body, setup))
     ]
-    return in_turns(found, lambda pair: (pair[0], pair[1].sort))[:_MAX_EDITS]
+    found = in_turns(found, lambda pair: (pair[0], pair[1].sort))
+    return in_turns(found, lambda pair: (pair[0], pair[1].path[:2]))[:_MAX_EDITS]
 
 
 class User:

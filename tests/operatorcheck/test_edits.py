@@ -3,6 +3,7 @@
 import pytest
 
 from minik8s.operatorcheck._edits import edits, schema_of
+from minik8s.operatorcheck._steps import single_edits
 
 BOOLEAN = {"type": "boolean"}
 STRING = {"type": "string"}
@@ -86,3 +87,10 @@ def test_an_absent_image_and_absent_variables_are_set_and_a_tag_is_changed():
         'spec.image = "registry.example/updated:1.0.0"',
         'spec.env = [{"name":"MINIK8S_UPDATED","value":"true"}]',
     ]
+
+
+def test_each_field_of_the_spec_is_checked_before_any_is_twice():
+    sample = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a"}}
+    sample["spec"] = {"options": {f"flag{number}": True for number in range(30)}, "tls": {"server": {"on": True}}}
+    fields = [edit.field for _, edit in single_edits([sample], [])]
+    assert fields[:2] == ["spec.options.flag0", "spec.tls.server.on"]
