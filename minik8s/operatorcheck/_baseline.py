@@ -150,10 +150,20 @@ class Baseline:
     """What undisturbed runs look like after each step. ``runs`` holds the checkpoints of at least one."""
 
     def __init__(self, runs: Sequence[Sequence[Checkpoint]]) -> None:
-        self.steps = min(map(len, runs))
-        self.names = Names([run[self.steps - 1] for run in runs])
-        self._views = [[_View(run[step], self.names) for run in runs] for step in range(self.steps)]
+        self.steps = 0
+        self._views: list[list[_View]] = []
         self._relations: dict[int, list[list[_relations.Place]]] = {}
+        self.extend(runs)
+
+    def extend(self, runs: Sequence[Sequence[Checkpoint]]) -> None:
+        """Add the later steps of runs that have gone further. The earlier steps keep the outcomes that they have."""
+        outcomes = [[view.checkpoint for view in views] for views in self._views]
+        steps = min(map(len, runs))
+        outcomes += [[run[step] for run in runs] for step in range(self.steps, steps)]
+        self.steps = len(outcomes)
+        self.names = Names([run[steps - 1] for run in runs])
+        self._views = [[_View(checkpoint, self.names) for checkpoint in each] for each in outcomes]
+        self._relations.clear()
 
     def learn(self, step: int, checkpoint: Checkpoint) -> None:
         """Accept another undisturbed outcome of a step."""
@@ -172,9 +182,10 @@ class Baseline:
         views = [*expected, actual]
         identities = {identity for view in views for identity, group in view.groups.items() if group.is_changed}
         differences: list[Difference] = []
-        for identity in sorted(identities, key=lambda ref: (not actual.groups[ref].is_written, ref)):
+        written = {identity for identity in identities if any(view.groups[identity].is_written for view in views)}
+        for identity in sorted(identities, key=lambda ref: (ref not in written, ref)):
             groups = [view.groups[identity] for view in views]
-            if any(group.is_written for group in groups) or not any(group.is_derived for group in groups):
+            if identity in written or not any(group.is_derived for group in groups):
                 differences += _compare(identity, expected, actual, saw_all)
             elif saw_all and identity.kind == "Pod" and _is_never_replaced(groups[-1], groups[:-1]):
                 differences.append(_kept(identity))

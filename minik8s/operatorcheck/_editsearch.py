@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -10,7 +10,7 @@ from minik8s.operatorcheck import _transitions
 from minik8s.operatorcheck._baseline import Difference
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, is_custom
 from minik8s.operatorcheck._edits import Edit
-from minik8s.operatorcheck._harm import generic_name
+from minik8s.operatorcheck._harm import WrongRun, generic_name
 from minik8s.operatorcheck._health import complaint
 from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding
@@ -21,7 +21,7 @@ from minik8s.operatorcheck._transitions import Lag
 from minik8s.operatorcheck._trial import Expectation, Trial
 
 #: These runs mostly wait for quiet, so they are not counted as jobs.
-CONCURRENT_EDITS = 3
+CONCURRENT_EDITS = 4
 _CREATE_STEP = 1
 
 
@@ -46,16 +46,33 @@ class EditSearch:
         self._without_effect: list[tuple[Ref, Edit]] = []
         self._failures: dict[str, list[str]] = {}
 
-    async def explore(self) -> None:
+    async def explore(self, announce: Callable[[Finding], None]) -> None:
+        """Check all edits. ``announce`` gets each finding when it appears, and again when its summary changes."""
+        summaries = set()
+
+        async def check(target: Target, edit: Edit) -> None:
+            await self._check(target, edit)
+            for finding in self.findings():
+                if finding.summary not in summaries:
+                    summaries.add(finding.summary)
+                    announce(finding)
+
         async with asyncio.TaskGroup() as tasks:
             for target, edit in self._plan.edits:
-                tasks.create_task(self._check(target, edit))
+                tasks.create_task(check(target, edit))
 
     def findings(self) -> Iterator[Finding]:
         yield from _transitions.findings(self._lags, self._without_effect)
         for failure, edits in sorted(self._failures.items()):
             explanation = "It does so without any fault, with each of these values, which the API server accepts:"
             yield Finding("panic", failure.capitalize(), explanation, edits, identities=[_identity(failure)])
+
+    def explains(self, run: WrongRun) -> bool:
+        """Return whether a fault has only made the operator follow a change that it ignores in the undisturbed runs."""
+        changes = [change for step in self._plan.steps[: run.step] for change in step.changes]
+        made = {(change.target.kind, change.target.name, change.edit.path) for change in changes if change.edit}
+        ignored = [lag for lag in self._lags if (lag.sample.kind, lag.sample.name, lag.edit.path) in made]
+        return any(_transitions.is_caught_up(lag, run.differences[0]) for lag in ignored)
 
     async def _check(self, target: Target, edit: Edit) -> None:
         """Check one edit. A lag counts only if a second creation of B leads to the same difference."""

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import math
 import time
 from collections.abc import Iterator
 
@@ -10,21 +9,18 @@ from minik8s.operatorcheck import CheckError, _audit, _rbac
 from minik8s.operatorcheck._audit import Observation
 from minik8s.operatorcheck._editsearch import CONCURRENT_EDITS, EditSearch
 from minik8s.operatorcheck._health import complaint
+from minik8s.operatorcheck._learning import Learning
 from minik8s.operatorcheck._permissions import PermissionCheck
 from minik8s.operatorcheck._points import Point, StepActions, all_points, common_actions, merged, schedule, without_code
 from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding, Result
 from minik8s.operatorcheck._search import WAITING_RUNS, Display, Limits, Search
 from minik8s.operatorcheck._testbed import Plan, Pool
-from minik8s.operatorcheck._trial import Expectation, Trial
+from minik8s.operatorcheck._trial import Expectation
 
 #: The end of the budget is kept for the last reviews and for removing the clusters: these seconds, or this share.
 _RESERVE_SECONDS = 12.0
 _RESERVE_SHARE = 0.15
-#: After this share of the budget, the first runs begin no further derived step.
-_LEARNING_SHARE = 0.35
-#: The clusters besides the jobs' that nearly every check needs, for the edits and the first suspects.
-_SPARE_CLUSTERS = CONCURRENT_EDITS + 3
 
 
 class Explorer:
@@ -36,6 +32,7 @@ class Explorer:
         self._limits = limits
         self._display = display
         self._pool = Pool(plan, limits.jobs + WAITING_RUNS + CONCURRENT_EDITS, display.warn)
+        self._learning = Learning(plan, limits, self._pool, display)
         self._permissions: set[Permission] = set()
         self._expectation: Expectation | None = None
         self._edits: EditSearch | None = None
@@ -67,30 +64,45 @@ class Explorer:
         deadline = time.monotonic() + (float("inf") if seconds is None else seconds)
         try:
             async with asyncio.timeout(seconds) as budget:
-                observations = await self._learn()
-                assert self._expectation
-                search = Search(self._plan, self._limits, self._pool, self._expectation, self.result, self._display)
-                self._search = search
                 with _first_error():
-                    async with contextlib.aclosing(search), asyncio.TaskGroup() as self._tasks:
-                        if not self._limits.only:
-                            self._audit(observations)
-                        await search.explore(self._remaining(self._points(observations)), deadline)
+                    async with contextlib.AsyncExitStack() as cleanup, asyncio.TaskGroup() as self._tasks:
+                        await self._learn_and_search(cleanup, deadline)
         except TimeoutError:
             if not budget.expired():
                 raise
-            if not self.result.steps:
+            if not self._learning.is_complete:
                 raise CheckError("the budget ran out during the runs without faults: raise --budget") from None
             self.result.notes += [f"there was no time to confirm {doubt}" for doubt in sorted(self._unconfirmed)]
             self.result.notes.append("the budget ran out: raise --budget, or continue with --resume and --json's file")
         self._permissions |= self._search.permissions | (self._edits.permissions if self._edits else set())
 
+    async def _learn_and_search(self, cleanup: contextlib.AsyncExitStack, deadline: float) -> None:
+        """Start all runs. The faults in the first steps begin while the undisturbed runs still take the later ones."""
+        learning = self._learning
+        learning.start(self._tasks)
+        self._expectation = await learning.first_steps()
+        self.result.steps = list(self._step_lines())
+        self._search = Search(self._plan, self._limits, self._pool, self._expectation, self.result, self._display)
+        cleanup.push_async_callback(self._search.aclose)
+        if self._plan.edits and not self._limits.only:
+            self._start_edits(learning.observations[0])
+        if not learning.is_complete:
+            self._tasks.create_task(self._search.explore(self._remaining(self._points()), deadline))
+            await learning.all_steps()
+            self.result.steps = list(self._step_lines())
+        self._permissions |= learning.permissions
+        if not self._limits.only:
+            self._audit(learning.observations)
+        await self._search.explore(self._remaining(self._points()), deadline)
+
     def _add_edit_findings(self) -> None:
         if self._edits:
+            remark = "it made the operator follow a change that it otherwise ignores"
+            self._search.withdraw(self._edits.explains, remark)
             known = {identity for finding in self.result.findings for identity in finding.identities}
             for finding in self._edits.findings():
                 if not finding.is_among(frozenset(known)):
-                    self._search.add(finding)
+                    self.result.findings.append(finding)
             counts = f"{self._edits.checked} of {len(self._plan.edits)} edits of the samples were checked one by one"
             self.result.notes.append(counts + (f"; {self._edits.refused} were refused" if self._edits.refused else ""))
 
@@ -105,44 +117,6 @@ class Explorer:
 
     # -- undisturbed runs --
 
-    async def _learn(self) -> list[Observation]:
-        """Make two runs on different clusters, and then a third at another time and at other revisions. The first two
-        mostly wait, so the clusters for the faults start meanwhile.
-        """
-        self._display.status("starting a cluster, and running the steps without faults")
-        until = time.monotonic() + _LEARNING_SHARE * self._limits.budget if self._limits.only is None else math.inf
-        with _first_error():
-            async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(self._observe(len(self._plan.steps), until)) for _ in range(2)]
-                if self._limits.only is None:
-                    growth = group.create_task(self._pool.grow(self._limits.jobs + _SPARE_CLUSTERS))
-                    await asyncio.wait(tasks)
-                    growth.cancel()
-        observations = [task.result() for task in tasks]
-        self._expectation = Expectation(observations)
-        self._display.status("running the steps once more, to learn what varies")
-        observations.append(await self._observe(self._expectation.baseline.steps - 1))
-        self._expectation = Expectation(observations)
-        for observation in observations:
-            observation.names = self._expectation.baseline.names
-        self.result.steps = list(self._step_lines())
-        writes = sum(len(step.writes) for step in observations[0].trace.steps)
-        if not any(step.writes for observation in observations for step in observation.trace.steps[1:]):
-            raise CheckError(
-                "the operator wrote nothing in any step. Does it watch the samples' kind and namespace? If it needs "
-                f"longer, raise --settle. Its output ends with:\n{observations[0].output}"
-            )
-        self._display.done(f"{len(observations)} runs without faults; the operator makes {writes} writes")
-        return observations
-
-    async def _observe(self, last: int, until: float = math.inf) -> Observation:
-        timeout = 0.0 if self._expectation else self._limits.timeout  # by the third run, a stuck deletion is known
-        observation = await self._pool.run(
-            lambda bed: Trial(bed, self._plan, self._expectation).observe(last, timeout, until=until)
-        )
-        self._permissions |= observation.trace.permissions
-        return observation
-
     def _step_lines(self) -> Iterator[str]:
         for number, step in enumerate(self._plan.steps, 1):
             parts = []
@@ -154,6 +128,13 @@ class Explorer:
                 else:
                     parts.append(str(change.target))
             yield f"{number}. {step.name}: {', '.join(parts)}"
+
+    def _start_edits(self, observation: Observation) -> None:
+        assert self._expectation
+        objects = observation.checkpoints[1].objects
+        is_healthy = {ref: ref in objects and not complaint(objects[ref].obj) for ref in observation.applied[1]}
+        self._edits = EditSearch(self._plan, self._pool, self._expectation, is_healthy, self._limits.timeout)
+        self._tasks.create_task(self._edits.explore(self._search.announce))
 
     def _audit(self, observations: list[Observation]) -> None:
         """Report what the undisturbed runs show. Leftovers and stuck finalizers are first confirmed by a longer run."""
@@ -170,11 +151,6 @@ class Explorer:
             self._tasks.create_task(
                 self._permission_check.try_refusals(self._permissions, self._expectation, self._limits.timeout)
             )
-        if self._plan.edits:
-            objects = observations[0].checkpoints[1].objects
-            is_healthy = {ref: ref in objects and not complaint(objects[ref].obj) for ref in observations[0].applied[1]}
-            self._edits = EditSearch(self._plan, self._pool, self._expectation, is_healthy, self._limits.timeout)
-            self._tasks.create_task(self._edits.explore())
         reported: set[object] = set()
         for step in range(1, last + 1):
             observation = observations[0]
@@ -237,11 +213,12 @@ class Explorer:
 
     # -- faults --
 
-    def _points(self, observations: list[Observation]) -> list[Point]:
-        """Return the fault points in the order to try them."""
+    def _points(self) -> list[Point]:
+        """Return the fault points in the steps that are known by now, in the order to try them."""
         assert self._expectation
         if self._limits.only is not None:
             return list(self._limits.only)
+        observations = self._learning.observations
         baseline = self._expectation.baseline
         steps = []
         for step in range(baseline.steps):
@@ -252,17 +229,20 @@ class Explorer:
             deleted = {ref.kind for ref in observations[0].deleted[step]}
             steps.append(StepActions(writes, events, frozenset(deleted & applied_next), self._repeated_by(step)))
         accepts_stale = any(observation.trace.accepts_stale for observation in observations)
-        if not accepts_stale:
+        if self._learning.is_complete and not accepts_stale:
             self.result.notes.append("no old view can reach this operator: it never reads with resourceVersion=0")
         points = all_points(steps, stale=accepts_stale)
         distinct = merged(points, steps)
-        if left_out := len({*map(without_code, points)} - {*map(without_code, distinct)}):
+        left_out = len({*map(without_code, points)} - {*map(without_code, distinct)})
+        if self._learning.is_complete and left_out:
             self.result.notes.append(f"{left_out} further fault points are equivalent to these, and are not counted")
         return self._schedule(distinct)
 
     def _remaining(self, points: list[Point]) -> list[Point]:
-        """Enter the points into the result, and return those that no earlier check has explored."""
-        self.result.points = dict.fromkeys(points, "not run")
+        """Enter the points that are new into the result, and return those that no earlier check has explored."""
+        known = set(map(without_code, self.result.points))
+        points = [point for point in points if without_code(point) not in known]
+        self.result.points |= dict.fromkeys(points, "not run")
         earlier = self._limits.earlier
         if earlier is None:
             return points

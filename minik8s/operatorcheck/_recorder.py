@@ -1,6 +1,7 @@
 """Follows every object of a cluster through one watch on its store, so that no kind and no change is missed."""
 
 import asyncio
+import re
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator, Callable
 from typing import Any
@@ -18,6 +19,11 @@ from minik8s.operatorcheck._checkpoint import Ref, Version
 _ROOT = "/registry/"
 #: Bookkeeping, which no operator is judged by.
 _IGNORED = tuple(f"{_ROOT}{name}/" for name in ("events", "leases", "masterleases", "ranges", "ipaddresses"))
+#: The kinds of which the API server maintains default objects, and the label or annotation that marks those.
+_DEFAULTED = tuple(
+    f"{_ROOT}{name}/" for name in ("apiregistration.k8s.io/apiservices", "flowschemas", "prioritylevelconfigurations")
+)
+_DEFAULT_MARK = re.compile(rb'"(kube-aggregator\.kubernetes\.io/automanaged|apf\.kubernetes\.io/autoupdate-spec)"')
 #: A zero byte, in base64 like all keys and values in etcd's JSON API.
 _ZERO_KEY = b64encode(b"\0").decode()
 #: The range of all keys: etcd reads a zero byte as the lowest key in ``key``, and as no upper bound in ``rangeEnd``.
@@ -33,10 +39,10 @@ class Recorder:
     def __init__(self, home: Home) -> None:
         self.store = snapshots.store(home)
         self.objects: dict[Ref, Version] = {}
-        #: The built-in controllers' service accounts. They appear on first use, which is not the operator's doing, so
-        #: they are not among the objects. They are kept so that a reset of the store can preserve them: deleting an
-        #: account would revoke the token of a running controller.
-        self.controller_accounts: snapshots.Snapshot = {}
+        #: What the control plane creates for itself, at times of its own choice. That is not the operator's doing, so
+        #: it is not among the objects, and a restore leaves it alone.
+        self._control_plane_values: snapshots.Snapshot = {}
+        self._values: snapshots.Snapshot = {}
         self.revision = 0
         self.listeners: list[Listener] = []
         self._refs: dict[str, Ref] = {}  # by store key, because a deletion's event carries only the key
@@ -65,6 +71,15 @@ class Recorder:
                 cause = self._task.exception() if self._task else None
                 raise CheckError(f"the watch on the cluster's store ended: {cause or 'the store has stopped'}")
             await asyncio.sleep(0.005)
+
+    def snapshot(self) -> snapshots.Snapshot:
+        """Return the store's content as of ``revision``, for :meth:`restore`."""
+        return dict(self._values)
+
+    async def restore(self, snapshot: snapshots.Snapshot) -> None:
+        await self.catch_up()
+        await snapshots.restore(self.store, snapshot | self._control_plane_values)
+        await self.catch_up()
 
     async def put(self, key: str, obj: Object) -> None:
         """Store an object without validation, under a key such as ``services/endpoints/NAMESPACE/NAME``."""
@@ -101,13 +116,17 @@ class Recorder:
     def _record(self, pair: dict[str, Any], *, deleted: bool) -> None:
         """Apply one key-value pair of the store to ``objects``, and notify the listeners."""
         key = b64decode(pair["key"]).decode(errors="replace")
-        if not key.startswith(_ROOT) or key.startswith(_IGNORED):
+        if not key.startswith(_ROOT):
             return
-        if self._is_controller_account(key):
-            if deleted:
-                self.controller_accounts.pop(key, None)
-            else:
-                self.controller_accounts[key] = b64decode(pair["value"])
+        value = b64decode(pair.get("value", ""))
+        is_default = key.startswith(_DEFAULTED) and bool(_DEFAULT_MARK.search(value))
+        is_control_planes = is_default or self._is_controller_account(key)
+        self._values.pop(key, None)
+        self._control_plane_values.pop(key, None)
+        if not deleted:
+            values = self._control_plane_values if is_control_planes else self._values
+            values[key] = value
+        if is_control_planes or key.startswith(_IGNORED):
             return
 
         old: Version | None
@@ -118,7 +137,7 @@ class Recorder:
             old = self.objects.pop(ref)
             new = None
         else:
-            new = Version(_decoded(key, b64decode(pair.get("value", ""))))
+            new = Version(_decoded(key, value))
             ref = Ref.from_object(new.obj)
             self._refs[key] = ref
             old = self.objects.get(ref)

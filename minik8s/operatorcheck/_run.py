@@ -263,6 +263,13 @@ class Run:
         self._quiet = 0.0
         self.longest_pause = 0.0
 
+    def continue_after(self, step: int, checkpoint: Checkpoint) -> None:
+        """Take over what another run did up to the end of this step."""
+        for _ in range(step):
+            self.begin_step()
+        self._changed = checkpoint.changed | self._changed
+        self.injector.trace.written |= checkpoint.written
+
     def checkpoint(self) -> Checkpoint:
         written = frozenset(self.injector.trace.written)
         return Checkpoint(self._objects(), self._before, dict(self._changed), Counter(self._deleted), written)

@@ -19,7 +19,7 @@ from minik8s.operatorcheck._points import CLASSES, Point, next_chain
 from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding, Result, Status
 from minik8s.operatorcheck._testbed import Plan, Pool
-from minik8s.operatorcheck._trial import Expectation, Outcome, Patience, Trial
+from minik8s.operatorcheck._trial import Expectation, NotResumable, Outcome, Patience, Trial
 
 #: Runs that only wait for a recovery use no CPU, so this many may go on besides the jobs, with their controls.
 WAITING_RUNS = 12
@@ -29,7 +29,7 @@ _WAITING_SUSPECTS = {Severity.LOSS: 8, Severity.WRONG: 7, Severity.STATUS: 5}
 _KEPT_FOR_NOVEL = 3
 #: How often a fault is repeated to see its harm again, which may take a race.
 _REPETITIONS = {Severity.LOSS: 6, Severity.WRONG: 4, Severity.STATUS: 2}
-#: How often a point is tried if its run takes another course before the fault.
+#: How often a point is tried if its run does not get to the fault.
 _ATTEMPTS = 3
 
 
@@ -102,10 +102,13 @@ class Search:
         self._findings: list[Finding] = []
         self._progress = asyncio.Event()
         self._deadline = float("inf")
+        self._may_resume = limits.only is None
 
     async def explore(self, points: list[Point], deadline: float) -> None:
-        """Give each point its status. The caller cancels this at the monotonic ``deadline``."""
-        self._queue = list(points)
+        """Give each point its status. The caller cancels this at the monotonic ``deadline``, and may add points with
+        another call meanwhile.
+        """
+        self._queue = sorted([*self._queue, *points], key=lambda point: point.step == 0)
         self._deadline = deadline
         async with asyncio.TaskGroup() as tasks:
             while True:
@@ -114,6 +117,9 @@ class Search:
                     return
                 job = _Job(self._jobs)
                 await job.acquire()
+                if not self._queue:  # the other call has taken the rest
+                    job.release()
+                    continue
                 self._show_progress()
                 self._under_way += 1
                 tasks.create_task(self._try(self._take_chain(), job))
@@ -133,10 +139,10 @@ class Search:
 
     def add(self, finding: Finding) -> None:
         self._result.findings.append(finding)
-        self._announce(finding)
+        self.announce(finding)
 
-    def _announce(self, finding: Finding) -> None:
-        if finding in self._result.bugs:
+    def announce(self, finding: Finding) -> None:
+        if self._result.severity(finding) == "error":
             self._display.done(f"found [{finding.category}]: {finding.summary}")
 
     def control(self, step: int, *, linger: bool) -> asyncio.Task[Observation]:
@@ -246,7 +252,7 @@ class Search:
 
         is_alone = len(chain) == 1 and (self._limits.only or chain[0] in self._pending)
         last = self._expectation.baseline.steps - 1 if is_alone else chain[-1].last_step
-        outcome = await self._run(chain, last, patience)
+        outcome = await self._run(chain, last, patience, resume=self._may_resume)
         suspect = self._wrong_run(outcome)
         self._settle(chain, outcome, suspect)
         chain[:] = [suspect.point] if suspect else []
@@ -270,10 +276,13 @@ class Search:
                 self._recovered |= {point: symptom} if symptom else {}
                 self._set_status(point, "passed", "it recovered, but slowly" if symptom else "")
                 continue
-            self._attempts[point] += not outcome.injected
-            is_given_up = point in outcome.unreached and not self._limits.only
-            if is_given_up or self._attempts[point] >= _ATTEMPTS:
+            is_unreached = point in outcome.unreached
+            self._attempts[point] += is_unreached or not outcome.injected
+            if self._attempts[point] >= _ATTEMPTS:
                 self._set_status(point, "not reached")
+            elif is_unreached:  # a race decides whether the operator gets there, so try again after all others
+                self._set_status(point, "not reached")
+                self._queue.append(point)
             else:
                 unfinished.append(point)
         self._requeue(unfinished)
@@ -282,10 +291,17 @@ class Search:
         self._queue[:0] = points
         self._notify()
 
-    async def _run(self, chain: Sequence[Point], last: int, patience: Patience) -> Outcome:
-        outcome = await self._pool.run(
-            lambda bed: Trial(bed, self._plan, self._expectation).disturb(chain, last, patience)
-        )
+    async def _run(self, chain: Sequence[Point], last: int, patience: Patience, *, resume: bool = False) -> Outcome:
+        """Run the steps from the first, or with ``resume`` from a saved state if the operator can start in those."""
+        try:
+            outcome = await self._pool.run(
+                lambda bed: Trial(bed, self._plan, self._expectation).disturb(chain, last, patience, resume=resume)
+            )
+        except NotResumable as error:
+            if self._may_resume:
+                self._may_resume = False
+                self._result.notes.append(f"runs replayed the earlier steps, since after a saved state {error}")
+            return await self._run(chain, last, patience)
         self.permissions |= outcome.trace.permissions
         return outcome
 
@@ -350,12 +366,22 @@ class Search:
         for run in [wrong, *(replace(other, is_confirmed=False) for other in alike)]:
             self._wrong.append(run)
             self._set_status(run.point, "failed")
+        self._regroup()
+        for finding in self._findings:
+            if finding.only == wrong.point.id:
+                self.announce(finding)
+
+    def withdraw(self, is_explained: Callable[[WrongRun], bool], remark: str) -> None:
+        """Take the wrong runs that have another cause than their fault out of the findings."""
+        for run in filter(is_explained, self._wrong):
+            self._set_status(run.point, "passed", remark)
+        self._wrong = [run for run in self._wrong if not is_explained(run)]
+        self._regroup()
+
+    def _regroup(self) -> None:
         others = [finding for finding in self._result.findings if finding not in self._findings]
         self._findings = [self._finding(groups) for groups in by_cause(self._wrong)]
         self._result.findings = [*others, *self._findings]
-        for finding in self._findings:
-            if finding.only == wrong.point.id:
-                self._announce(finding)
 
     def _finding(self, groups: list[list[WrongRun]]) -> Finding:
         """Return the finding for one cause, from its runs grouped by their harm."""

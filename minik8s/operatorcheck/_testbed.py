@@ -4,8 +4,8 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
-from typing import TypeVar
+from functools import cache, partial
+from typing import NamedTuple, TypeVar
 
 from minik8s.cluster import ClusterError, temporary
 from minik8s.cluster.lifecycle import snapshots
@@ -14,6 +14,7 @@ from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.parts import Request
 from minik8s.kubeclient import Client, Config
 from minik8s.operatorcheck import CheckError, _pod
+from minik8s.operatorcheck._checkpoint import Checkpoint
 from minik8s.operatorcheck._edits import Edit
 from minik8s.operatorcheck._host import Host, PortTaken
 from minik8s.operatorcheck._process import Operator
@@ -55,19 +56,29 @@ class Plan:
         return ["its start", *(f"step {number} ({step.name})" for number, step in enumerate(self.steps, 1))]
 
 
+class SavedState(NamedTuple):
+    """A testbed's store after a step, and the checkpoint of the run that got there."""
+
+    step: int
+    checkpoint: Checkpoint
+    snapshot: snapshots.Snapshot
+
+
 class Testbed:
     """One cluster and its operator. ``close`` must follow ``start``, even if that fails."""
 
     __test__ = False  # not for pytest to collect
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, warn: Callable[[str], None]) -> None:
         self._plan = plan
+        self._warn = warn
+        self._saved: dict[int, SavedState] = {}
         self._cleanup = contextlib.AsyncExitStack()
         self.host: Host | None = None
         self.operator: Operator
 
     async def start_cluster(self) -> None:
-        hollow = {"nodes": str(_HOLLOW_NODES), "taint": "false"}
+        hollow = {"nodes": str(_HOLLOW_NODES), "taint": "false", "probe-delays": "false"}
         options = UpOptions(nodes=0 if self._plan.command else 1, settings={"hollow": hollow})
 
         def start() -> None:
@@ -115,7 +126,7 @@ class Testbed:
             await pod.prepare()
         await self.observer.calm()
         await self.observer.discover()
-        self._snapshot = await snapshots.take(self.observer.recorder.store)
+        self._snapshot = self.observer.recorder.snapshot()
 
     def _serving_certificate(self) -> dict[str, bytes]:
         services = [f"{ref.name}.{ref.namespace}.svc" for ref in self._plan.setup.webhook_services()]
@@ -129,16 +140,31 @@ class Testbed:
         """Return to the state after the setup. The operator has stopped."""
         recorder = self.observer.recorder
         for _ in range(_RESTORES):
-            await recorder.catch_up()
-            # Deleting a controller's account would revoke its token.
-            await snapshots.restore(recorder.store, self._snapshot | recorder.controller_accounts)
-            await recorder.catch_up()
+            await recorder.restore(self._snapshot)
             restored = dict(recorder.objects)
             await self.observer.calm()
             if recorder.objects == restored:
                 break
+        else:
+            changing = {ref.kind for ref, _ in recorder.objects.items() ^ restored.items()}
+            self._warn(f"runs are slow, since these keep changing without the operator: {', '.join(sorted(changing))}")
         if self.host:
             await self.host.reset()
+
+    def save(self, step: int, checkpoint: Checkpoint) -> None:
+        """Keep the present state, which is that after ``step`` without any fault. An operator's Pod would be in it."""
+        if self.host and step and step not in self._saved:
+            self._saved[step] = SavedState(step, checkpoint, self.observer.recorder.snapshot())
+
+    async def restore_before(self, step: int) -> SavedState | None:
+        """Go from the state after the setup to the last saved one before ``step``, if there is one."""
+        earlier = [number for number in self._saved if number < step]
+        if not earlier:
+            return None
+        saved = self._saved[max(earlier)]
+        await self.observer.recorder.restore(saved.snapshot)
+        await self.observer.calm()  # the controllers replace their Pods
+        return saved
 
     async def close(self) -> None:
         await self._cleanup.aclose()
@@ -149,7 +175,7 @@ class Pool:
 
     def __init__(self, plan: Plan, size: int, warn: Callable[[str], None]) -> None:
         self._plan = plan
-        self._warn = warn
+        self._warn = cache(warn)  # each only once
         self._size = 1 if plan.host_network else size
         self._all: list[Testbed] = []
         self._idle: list[Testbed] = []
@@ -201,7 +227,7 @@ class Pool:
 
     async def _start(self) -> Testbed:
         """Start one more testbed. Once the first is up, open the pool's other slots."""
-        testbed = Testbed(self._plan)
+        testbed = Testbed(self._plan, self._warn)
         self._all.append(testbed)
         async with self._starting:  # ``up`` keeps the ports that it reserves in a global
             await testbed.start_cluster()

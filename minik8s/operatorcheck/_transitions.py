@@ -121,6 +121,14 @@ def _is_same(first: Difference, second: Difference) -> bool:
     return first.category == "extra" or first.text == second.text
 
 
+def is_caught_up(found: Lag, difference: Difference) -> bool:
+    """Return whether a difference is what the operator does when it follows the ignored change after all."""
+    return any(
+        each.ref == difference.ref and (each.path == difference.path if each.path else difference.can_heal)
+        for each in found.differences
+    )
+
+
 def likeness(found: Lag) -> tuple[str, str, bool]:
     """Return a key that is equal for lags of the same kind of object."""
     return found.sample.kind, found.differences[0].kind, found.is_doubtful

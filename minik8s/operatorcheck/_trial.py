@@ -17,7 +17,7 @@ from minik8s.operatorcheck._points import Point
 from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._run import BRIEF_QUIET, OperatorFailed, Run, RunOptions
 from minik8s.operatorcheck._steps import Change, StepRefused
-from minik8s.operatorcheck._testbed import Plan, Testbed
+from minik8s.operatorcheck._testbed import Plan, SavedState, Testbed
 
 #: How often the operator may exit in one run, or for each fault. A Pod would be restarted, too.
 _MAX_EXITS = 3
@@ -26,6 +26,10 @@ _STALE_QUIET = 1.0
 
 #: Given a point, a step and how its state is wrong, returns for how many seconds the operator may still put it right.
 Patience = Callable[[Point, int, list[Difference]], float]
+
+
+class NotResumable(Exception):
+    """An operator that starts in a saved state takes another course than one that has gone through the steps."""
 
 
 class Expectation:
@@ -37,9 +41,17 @@ class Expectation:
     def __init__(self, observations: list[Observation]) -> None:
         self.baseline = Baseline([observation.checkpoints for observation in observations])
         self.watches = frozenset.intersection(*(observation.watches for observation in observations))
+        self.harmless: dict[tuple[Ref, str], tuple[Point, Difference]] = {}
+        self._learn_habits(observations)
+
+    def extend(self, observations: list[Observation]) -> None:
+        """Add the later steps of runs that have gone further."""
+        self.baseline.extend([observation.checkpoints for observation in observations])
+        self._learn_habits(observations)
+
+    def _learn_habits(self, observations: list[Observation]) -> None:
         self.panics = {panic for observation in observations for panic in observation.panics}
         self.rejected = {write for observation in observations for write in observation.trace.rejected}
-        self.harmless: dict[tuple[Ref, str], tuple[Point, Difference]] = {}
         self.pauses = [
             max(step_pauses) for step_pauses in zip(*(observation.pauses for observation in observations), strict=False)
         ]
@@ -98,7 +110,9 @@ def _failure(error: CheckError) -> Difference:
 class Trial:
     """One run on a testbed. Without an ``expectation``, only ``observe`` works.
 
-    A step is not done before the operator has its usual watches open, unless ``awaits_watches`` is false.
+    A step is not done before the operator has its usual watches open, unless ``awaits_watches`` is false. An
+    undisturbed run adds to ``varying`` the kinds and paths of the fields that stay unexpected for a whole wait, and does
+    not wait for them again.
     """
 
     def __init__(
@@ -118,6 +132,8 @@ class Trial:
         self._applied: set[Ref] = set()
         self._deleted: set[Ref] = set()
         self._output_before_step = 0
+        self._first_step = 0
+        self.varying: set[tuple[str, str]] = set()
 
     @contextlib.asynccontextmanager
     async def _running(self) -> AsyncIterator[None]:
@@ -193,6 +209,7 @@ class Trial:
     def _is_expected(self, step: int, checkpoint: Checkpoint) -> bool:
         assert self._expectation
         differences = self._all_differences(step, checkpoint)
+        differences = [each for each in differences if (each.kind, each.path) not in self.varying]
         known = self._expectation.harmless
         return is_harmless(differences) and all((each.ref, each.path) in known for each in differences)
 
@@ -209,10 +226,18 @@ class Trial:
 
     # -- without a fault --
 
-    async def observe(self, last: int, timeout: float, *, linger: bool = False, until: float = math.inf) -> Observation:
+    async def observe(
+        self,
+        last: int,
+        timeout: float,
+        *,
+        linger: bool = False,
+        until: float = math.inf,
+        on_step: Callable[[Observation], None] = lambda _: None,
+    ) -> Observation:
         """Run the steps up to ``last`` undisturbed, or until a deletion is stuck for ``timeout`` seconds. ``linger``
         waits that long after the last step in any case. The run ends at a derived step that fails, or that would begin
-        after the monotonic time ``until``. Raises CheckError.
+        after the monotonic time ``until``. ``on_step`` gets what is known after each step. Raises CheckError.
         """
         observation = Observation(self.trace, names=self._names)
         async with self._running():
@@ -226,6 +251,8 @@ class Trial:
                     checkpoint = await self.await_state(step)
                     if self._expectation is None:
                         observation.idle.append(Idle(self._run.idle_requests, self._run.idle_seconds))
+                    else:
+                        self._note_varying(step, checkpoint)
                     if linger and step == last:
                         checkpoint = await self._run.rest(timeout)
                     elif self._is_stuck(checkpoint):
@@ -243,10 +270,18 @@ class Trial:
                 if self._is_stuck(checkpoint):
                     observation.lacked_network = await self.lacked_network()
                     break
+                self._testbed.save(step, checkpoint)
+                observation.output = await self._run.output_tail()
+                observation.panics = self._run.panics
+                on_step(observation)
         observation.exits = self._run.exits[:]
         observation.panics = self._run.panics
         observation.output = await self._run.output_tail()
         return observation
+
+    def _note_varying(self, step: int, checkpoint: Checkpoint) -> None:
+        differences = self._all_differences(step, checkpoint)
+        self.varying |= {(each.kind, each.path) for each in differences if each.category == "field"}
 
     def _is_stuck(self, checkpoint: Checkpoint) -> bool:
         return not self._deleted.isdisjoint(stuck_finalizers(checkpoint))
@@ -277,14 +312,18 @@ class Trial:
 
     # -- with faults --
 
-    async def disturb(self, points: Sequence[Point], last: int, patience: Patience) -> Outcome:
+    async def disturb(self, points: Sequence[Point], last: int, patience: Patience, *, resume: bool = False) -> Outcome:
         """Run the steps up to ``last`` with the faults of these points, until a state is wrong and stays so.
 
         The points' steps must not overlap. If the run takes a new course before any fault, the baseline learns it.
+        With ``resume`` the run starts in a saved state if there is one, and such a course raises NotResumable.
         """
         outcome = Outcome(self.trace)
+        saved = await self._testbed.restore_before(points[0].step) if resume else None
         self._arm(points[0])
         async with self._running():
+            if saved:
+                await self._resume(saved)
             try:
                 await self._disturb(outcome, list(points[1:]), last, patience)
             except (StepRefused, OperatorFailed) as error:
@@ -295,6 +334,25 @@ class Trial:
         ]
         outcome.output = await self._run.output_tail()
         return outcome
+
+    async def _resume(self, saved: SavedState) -> None:
+        """Wait until the operator has started in a saved state, and has left it as it is. Raises NotResumable."""
+        assert self._expectation
+
+        def differences(checkpoint: Checkpoint) -> list[Difference]:
+            # What that step replaces had been replaced before the state was saved.
+            found = [each for each in self._all_differences(saved.step, checkpoint) if each.category != "kept"]
+            return [] if is_harmless(found) else found
+
+        self._first_step = saved.step + 1
+        self._run.continue_after(saved.step, saved.checkpoint)
+        quiet = self._expectation.quiet(saved.step, self._plan.settle)
+        try:
+            checkpoint = await self._run.rest(quiet, lambda checkpoint: not differences(checkpoint))
+        except OperatorFailed as error:
+            raise NotResumable(_failure(error).text) from None
+        if found := differences(checkpoint):
+            raise NotResumable(found[0].text)
 
     def _arm(self, point: Point | None) -> None:
         self._point = point
@@ -309,16 +367,20 @@ class Trial:
     async def _disturb(self, outcome: Outcome, later: list[Point], last: int, patience: Patience) -> None:
         """Run the steps, and record in ``outcome`` the first one after which the state is wrong."""
         assert self._expectation
-        for step in range(last + 1):
+        for step in range(self._first_step, last + 1):
             outcome.step = step
             checkpoint = await self._disturbed_step(outcome, patience)
             if checkpoint is None:
                 continue
-            if self._differences(step, checkpoint):
+            if differences := self._differences(step, checkpoint):
                 outcome.checkpoint = checkpoint
+                if self._first_step and not outcome.injected:
+                    raise NotResumable(differences[0].text)
                 if not outcome.injected:
                     self._expectation.baseline.learn(step, checkpoint)
                 return
+            if not outcome.injected and self._point and step < self._point.step:
+                self._testbed.save(step, checkpoint)
             if self._point and step >= self._point.last_step:
                 if not self._injector.has_injected:
                     outcome.unreached.append(self._point)

@@ -40,6 +40,8 @@ _EXIT_FINDINGS = 1
 _EXIT_INTERRUPTED = 130
 #: Each job has a cluster, and a machine has room for 32.
 _MAX_JOBS = 16
+#: A run waits for quiet for about two thirds of its time.
+_JOBS_PER_CPU = 3
 
 
 class InvalidOptions(CheckError):
@@ -149,7 +151,7 @@ def _limits(options: Options, steps: int) -> Limits:
             raise InvalidOptions(f"--{flag} must be more than 0s")
     if not 0 <= options.jobs <= _MAX_JOBS:
         raise InvalidOptions(f"--jobs {options.jobs}: use 1 to {_MAX_JOBS}")
-    jobs = options.jobs or min(2 * system.cpu_count(), _MAX_JOBS)
+    jobs = options.jobs or min(_JOBS_PER_CPU * system.cpu_count(), _MAX_JOBS)
     only = tuple(_parse_point(text, steps) for text in options.only if text != _report.UNDISTURBED)
     if options.resume and options.only:
         raise InvalidOptions("--resume and --only both choose the fault points: use one of them")

@@ -207,3 +207,20 @@ def test_a_deletion_that_still_waits_for_a_finalizer_is_beyond_repair():
     worst = Baseline([[usual]]).differences(0, dying)[0]
     assert (worst.text, worst.can_heal) == ("PersistentVolumeClaim ns/data is being deleted", False)
     assert differences([usual, dying], dying) == []
+
+
+def test_later_steps_are_added_without_forgetting_what_varies_in_the_earlier_ones():
+    def holding(value):
+        return state(obj("ConfigMap", "c", data={"key": value}))
+
+    baseline = Baseline([[holding("a")]] * 2)
+    baseline.learn(0, holding("b"))
+    baseline.extend([[holding("a"), holding("later")]] * 2)
+    assert baseline.differences(0, holding("c")) == []
+    assert [each.path for each in baseline.differences(1, holding("c"))] == ["data.key"]
+
+
+def test_what_the_operator_has_failed_to_write_comes_before_its_consequences():
+    workload = obj("StatefulSet", "a")
+    usual = state(obj("PersistentVolume", "a"), workload, written=[workload])
+    assert differences([usual], state()) == ["StatefulSet ns/a is missing", "PersistentVolume ns/a is missing"]

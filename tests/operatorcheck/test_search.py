@@ -25,20 +25,25 @@ LATER = Point("crash", 3, Action("delete", "Service", "a"))
 class PlayedSearch(Search):
     """The fault of each of the ``harmful`` points loses the Service. ``ERROR`` recovers, but only once ``may_end`` holds."""
 
-    def __init__(self, harmful, may_end):
+    def __init__(self, harmful, may_end, missed=()):
         plan = Plan(Setup([], "ns"), default_steps([obj("ConfigMap", "a")]))
         expectation = Expectation([Observation(Trace(), checkpoints=[state()] * 5)])
         self.result = Result(0)
         super().__init__(plan, Limits(1, 300, 70), None, expectation, self.result, Display(len, len, len))
         self.harmful = harmful
         self.may_end = may_end
+        self.missed = list(missed)
 
     def control(self, step, *, linger):
         return asyncio.create_task(asyncio.sleep(0))
 
-    async def _run(self, chain, last, patience):
+    async def _run(self, chain, last, patience, *, resume=False):
         outcome = Outcome(Trace())
         for point in list(chain):
+            if point in self.missed:
+                self.missed.remove(point)
+                outcome.unreached.append(point)
+                continue
             outcome.injected.append(point)
             outcome.step = point.step
             if point in self.harmful:
@@ -51,8 +56,8 @@ class PlayedSearch(Search):
         return outcome
 
 
-def explored(points, harmful, may_end):
-    search = PlayedSearch(harmful, may_end)
+def explored(points, harmful, may_end, missed=()):
+    search = PlayedSearch(harmful, may_end, missed)
     asyncio.run(asyncio.wait_for(search.explore(points, float("inf")), 30))
     return search.result
 
@@ -66,3 +71,24 @@ def test_a_crash_is_confirmed_while_a_failed_write_with_the_same_harm_still_wait
     result = explored([ERROR, CRASH], [ERROR, CRASH], lambda result: result.bugs)
     assert result.points == {ERROR: "passed", CRASH: "failed"}
     assert [(finding.only, finding.summary) for finding in result.bugs] == [(CRASH.id, MISSING.text)]
+
+
+def test_a_point_that_a_race_hides_is_tried_three_times():
+    result = explored([CRASH, LATER], [], None, missed=[CRASH] * 2 + [LATER] * 3)
+    assert result.points == {CRASH: "passed", LATER: "not reached"}
+
+
+async def test_points_may_be_added_while_others_are_explored():
+    search = PlayedSearch([ERROR], lambda result: result.points.get(LATER) == "passed")
+    async with asyncio.timeout(30):
+        await asyncio.gather(search.explore([ERROR], float("inf")), search.explore([LATER], float("inf")))
+    assert search.result.points == {ERROR: "passed", LATER: "passed"}
+
+
+async def test_a_wrong_run_with_another_cause_is_withdrawn():
+    search = PlayedSearch([CRASH], None)
+    await search.explore([CRASH], float("inf"))
+    search.withdraw(lambda run: run.point != CRASH, "another cause")
+    assert len(search.result.bugs) == 1
+    search.withdraw(lambda run: run.point == CRASH, "another cause")
+    assert (search.result.bugs, search.result.points) == ([], {CRASH: "passed"})

@@ -5,7 +5,7 @@ import pytest
 from minik8s.operatorcheck._baseline import Baseline
 from minik8s.operatorcheck._checkpoint import Ref
 from minik8s.operatorcheck._edits import Edit
-from minik8s.operatorcheck._transitions import findings, has_effect, is_comparable, lag
+from minik8s.operatorcheck._transitions import findings, has_effect, is_caught_up, is_comparable, lag
 from tests.operatorcheck.test_baseline import obj, state
 
 SAMPLE = Ref("", "Widget", "ns", "a")
@@ -90,3 +90,11 @@ def test_a_shared_field_may_outlast_its_setting_and_an_immutable_one_may_stay(mo
     b = [workload(**more), *A[1:]]
     changed = from_a(*b, value="a") if is_undo else from_a(*A)
     assert lag(SAMPLE, added, from_a(*b), changed, [SAMPLE], is_undo=is_undo).is_doubtful == is_doubtful
+
+
+def test_a_fault_that_makes_the_operator_follow_an_ignored_change_is_told_from_other_harm():
+    ignored = judged([workload("b"), *A[1:]], A)
+    [followed] = from_a(workload("b"), *A[1:], value="a")
+    [other_field] = from_a(workload(replicas=0), *A[1:], value="a")
+    [lost] = from_a(*A[1:], value="a")
+    assert [is_caught_up(ignored, each) for each in (followed, other_field, lost)] == [True, False, False]

@@ -43,6 +43,9 @@ class Operator:
 
     async def run(self):
         version = "0"
+        if "rotates-at-start" in BUGS:
+            with ignoring(404):
+                await self.secrets.delete("a", "default")
         while True:
             listed = await self.widgets.list(resource_version=version)
             version = ""

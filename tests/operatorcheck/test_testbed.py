@@ -1,0 +1,75 @@
+"""Runs on one cluster: its reset, and the saved states from which they start."""
+
+import pytest
+import yaml
+
+from minik8s.operatorcheck._points import Point
+from minik8s.operatorcheck._setup import Setup
+from minik8s.operatorcheck._steps import default_steps
+from minik8s.operatorcheck._testbed import Plan, Pool
+from minik8s.operatorcheck._trial import Expectation, NotResumable, Trial
+from tests.operatorcheck.test_command import HERE, OPERATOR, widget
+from tests.waiting import eventually_async
+
+pytestmark = pytest.mark.cluster
+
+DELETION = Point.parse("error-500:3:delete:Secret:a:1")
+
+
+class Runs:
+    def __init__(self, habits):
+        setup = Setup(list(yaml.safe_load_all((HERE / "widgets.yaml").read_text())), "default")
+        self.plan = Plan(setup, default_steps([widget(replicas=1)]), [*OPERATOR, *habits], settle=0.4)
+        self.warnings = []
+        self.pool = Pool(self.plan, 1, self.warnings.append)
+
+    async def learn(self):
+        runs = [await self.pool.run(lambda bed: Trial(bed, self.plan, None).observe(3, 30)) for _ in range(2)]
+        self.expectation = Expectation(runs)
+
+    async def disturb(self, *, resume):
+        return await self.pool.run(
+            lambda bed: Trial(bed, self.plan, self.expectation).disturb([DELETION], 3, lambda *_: 30, resume=resume)
+        )
+
+
+@pytest.fixture
+async def runs(request, tmp_path, monkeypatch):
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    made = Runs(getattr(request, "param", []))
+    yield made
+    await made.pool.close()
+
+
+async def test_a_reset_leaves_what_the_api_server_creates_after_its_start(runs):
+    async with runs.pool.testbed() as bed:
+        services = bed.observer.client.resource("apiregistration.k8s.io/v1", "apiservices")
+        schemas = bed.observer.client.resource("flowcontrol.apiserver.k8s.io/v1", "flowschemas")
+
+        async def uids():
+            listed = [*(await services.list())["items"], *(await schemas.list())["items"]]
+            found = {each["metadata"]["name"]: each["metadata"]["uid"] for each in listed}
+            return found if {"v1.example.com", "catch-all"} <= found.keys() else None
+
+        before = await eventually_async(uids, "the default objects")
+        await bed.reset()
+        assert (await uids()).items() >= before.items()
+    assert not [warning for warning in runs.warnings if "keep changing" in warning]
+
+
+async def test_a_run_starts_in_the_saved_state_before_its_fault_and_ends_as_a_replay_does(runs):
+    await runs.learn()
+    replayed = await runs.disturb(resume=False)
+    resumed = await runs.disturb(resume=True)
+    assert [bool(step.writes) for step in replayed.trace.steps] == [False, True, True, True]
+    assert [bool(step.writes) for step in resumed.trace.steps] == [False, False, False, True]
+    for outcome in (replayed, resumed):
+        assert outcome.injected == [DELETION]
+        assert outcome.differences(runs.expectation.baseline) == []
+
+
+@pytest.mark.parametrize("runs", [["rotates-at-start"]], indirect=True)
+async def test_an_operator_that_changes_a_saved_state_is_not_judged_from_there(runs):
+    await runs.learn()
+    with pytest.raises(NotResumable, match="Secret default/a"):
+        await runs.disturb(resume=True)
