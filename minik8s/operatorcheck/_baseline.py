@@ -32,7 +32,7 @@ class Difference(NamedTuple):
     """One way in which a run differs from the baseline.
 
     ``ref`` is the object's identity, ``path`` that of the field if one differs, and ``text`` the whole sentence. A
-    ``failure`` of the operator and a ``refused`` step have no object, and their ``path`` names them. A field that
+    ``failure`` of the operator and a ``refused`` step have no object, and their ``path`` names them. One that
     ``is_trace`` only shows which way the operator took to the state.
     """
 
@@ -189,6 +189,7 @@ class Baseline:
                 differences += _compare(identity, expected, actual, saw_all)
             elif saw_all and identity.kind == "Pod" and _is_never_replaced(groups[-1], groups[:-1]):
                 differences.append(_kept(identity))
+        differences = _with_stand_ins_as_traces(differences, expected[0], actual)
         return [*differences, *self._broken_relations(step, actual)]
 
     def _broken_relations(self, step: int, actual: _View) -> Iterator[Difference]:
@@ -197,6 +198,28 @@ class Baseline:
         for (ref, path), (other_ref, other_path) in _relations.broken(self._relations[step], actual.tokens):
             text = f"{ref}: {path} differs from {other_path} of {other_ref}; without a fault they are equal"
             yield Difference("unequal", ref, path, text)
+
+
+def _with_stand_ins_as_traces(differences: list[Difference], usual: _View, actual: _View) -> list[Difference]:
+    """Mark as traces the objects with random names that stand in for as many missing ones of their kind, and the fields
+    that name them. An operator may take an object from a pool if one is ready, and else create it.
+    """
+
+    def surplus(kind: str) -> int:
+        miscounted = [each.ref for each in differences if each.kind == kind and each.category in ("missing", "extra")]
+        return sum(len(actual.groups[ref].versions) - len(usual.groups[ref].versions) for ref in miscounted)
+
+    extra = [each.ref for each in differences if each.category == "extra"]
+    # Only a name that undisturbed runs have too is known to be random, and to be meant to last.
+    unknown = {ref.kind for ref in extra if "*" not in ref.name or not usual.groups[ref].versions}
+    stand_ins = [ref for ref in extra if ref.kind not in unknown and not surplus(ref.kind)]
+
+    def is_trace(difference: Difference) -> bool:
+        if difference.category in ("missing", "extra"):
+            return any(ref.kind == difference.kind for ref in stand_ins)
+        return difference.category == "field" and any(f' is "{ref.name}" ' in difference.text for ref in stand_ins)
+
+    return [each._replace(is_trace=True) if is_trace(each) else each for each in differences]
 
 
 def _is_never_replaced(group: _Group, usual: list[_Group]) -> bool:

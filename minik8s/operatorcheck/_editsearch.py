@@ -41,6 +41,7 @@ class EditSearch:
         self._expectation = expectation
         self._is_healthy = is_healthy
         self._timeout = timeout
+        self._quiet = expectation.quiet(_CREATE_STEP, plan.settle)
         self._places = asyncio.Semaphore(CONCURRENT_EDITS)
         self._lags: list[Lag] = []
         self._without_effect: list[tuple[Ref, Edit]] = []
@@ -112,7 +113,7 @@ class EditSearch:
             async with trial.started():
                 refs = await trial.take(changes)
                 attempt.sample = refs[[change.target for change in changes].index(attempt.target)]
-                checkpoint = await trial.rest(self._expectation.quiet(_CREATE_STEP, self._plan.settle))
+                checkpoint = await trial.rest(self._quiet)
                 attempt.created = self._differences(checkpoint)
                 is_accepted = not trial.trace.rejected - self._expectation.rejected
                 attempt.is_comparable = (
@@ -147,19 +148,32 @@ class EditSearch:
 
         edit = attempt.edit.inverse() if is_undo else attempt.edit
         await trial.take([Change("update", attempt.target, candidates=[edit])], must_change=True)
-        checkpoint = await trial.rest(self._expectation.quiet(_CREATE_STEP, self._plan.settle), has_followed)
+        checkpoint = await trial.rest(self._quiet, has_followed)
         found = self._lag(attempt, self._differences(checkpoint), is_undo=is_undo)
         is_novel = found and _transitions.likeness(found) not in map(_transitions.likeness, self._lags)
         if found and is_novel and not found.is_doubtful:
             checkpoint = await trial.rest(self._timeout, has_followed)
         changed = self._differences(checkpoint)
         found = self._lag(attempt, changed, is_undo=is_undo)
+        if found and await self._needs_explicit_false(trial, attempt, found):
+            found = found._replace(is_doubtful=True)
         if found or not attempt.lag:
             attempt.changed = changed
             attempt.lag = found
         # The operator refuses the change and says so, or needs an answer that it cannot get here.
         if found and (self._complains(attempt, checkpoint) or await trial.lacked_network()):
             attempt.lag = found._replace(is_doubtful=True)
+
+    async def _needs_explicit_false(self, trial: Trial, attempt: "_Attempt", found: Lag) -> bool:
+        """Return whether ``false`` switches off what the removal of ``true`` has left. Absent then means "as it is"."""
+        if not (found.is_undo and attempt.edit.old is None and attempt.edit.new is True):
+            return False
+
+        def is_off(checkpoint: Checkpoint) -> bool:
+            return not _transitions.persists(found, self._differences(checkpoint))
+
+        await trial.take([Change("update", attempt.target, candidates=[attempt.edit._replace(new=False)])])
+        return is_off(await trial.rest(self._quiet, is_off))
 
     @contextlib.contextmanager
     def _recording(self, trial: Trial, attempt: "_Attempt") -> Iterator[None]:

@@ -31,12 +31,14 @@ class Severity(IntEnum):
 
 def severity(difference: Difference) -> Severity:
     """Rank a difference. Annotations on a custom resource are where operators and frameworks keep their notes."""
+    if difference.is_trace:
+        return Severity.COSMETIC
     if difference.category in _LOSSES:
         return Severity.LOSS
     if difference.category != "field":
         return Severity.WRONG
     is_note = difference.path.startswith("metadata.annotations.") and is_custom(difference.ref.group)
-    if is_note or difference.is_trace or _STATUS_TEXT.fullmatch(difference.path):
+    if is_note or _STATUS_TEXT.fullmatch(difference.path):
         return Severity.COSMETIC
     return Severity.STATUS if difference.path.startswith("status.") else Severity.WRONG
 

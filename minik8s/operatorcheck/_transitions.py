@@ -19,6 +19,8 @@ from minik8s.operatorcheck._report import Finding
 _HISTORY_KINDS = (*OFTEN_KEPT, "ControllerRevision", "Job")
 #: Objects that cannot follow a change.
 _IMMUTABLE_KINDS = ("ControllerRevision", "Job", "PersistentVolume")
+#: By convention, a kind with such a name is read only when something is made from it, like a StorageClass.
+_READ_AT_CREATION = ("Template", "Class")
 _METADATA = re.compile(r"metadata\.(labels|annotations)\.")
 
 
@@ -102,8 +104,10 @@ def lag(
         return None
     is_partial = len(stale) < len(needed) and all(each.category == "field" for each in lagging)
     made = edit.inverse() if is_undo else edit
-    is_doubtful = is_partial or all(_may_stay(each, made) for each in lagging)
-    return Lag(sample, edit, is_undo, worst_first(lagging), is_doubtful)
+    is_template = sample.kind.endswith(_READ_AT_CREATION)
+    is_doubtful = is_partial or is_template or all(_may_stay(each, made) for each in lagging)
+    ordered = sorted(worst_first(lagging), key=lambda each: _may_stay(each, made))
+    return Lag(sample, edit, is_undo, ordered, is_doubtful)
 
 
 def _may_stay(difference: Difference, edit: Edit) -> bool:
@@ -119,6 +123,11 @@ def _may_stay(difference: Difference, edit: Edit) -> bool:
 
 def _is_same(first: Difference, second: Difference) -> bool:
     return first.category == "extra" or first.text == second.text
+
+
+def persists(found: Lag, differences: Sequence[Difference]) -> bool:
+    """Return whether anything that an undone edit has left is among these differences."""
+    return not _effects(found.differences, ()).keys().isdisjoint(_effects(differences, ()))
 
 
 def is_caught_up(found: Lag, difference: Difference) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import os
 import shlex
 import shutil
@@ -190,6 +191,8 @@ def _check_writable(path: str, options: Options) -> None:
 async def _explore(explorer: Explorer, progress: Progress) -> None:
     """Run the explorer behind a spinner. A signal cancels it, and it then removes its clusters."""
     asyncio.get_running_loop().set_exception_handler(log_unless_disconnected)
+    # uvloop warns of each watch event that is still written to an operator that has just been killed.
+    logging.getLogger("asyncio").addFilter(lambda record: record.msg != "SSL connection is closed")
     task = asyncio.create_task(explorer.run())
 
     def interrupt() -> None:

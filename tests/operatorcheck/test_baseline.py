@@ -224,3 +224,17 @@ def test_what_the_operator_has_failed_to_write_comes_before_its_consequences():
     workload = obj("StatefulSet", "a")
     usual = state(obj("PersistentVolume", "a"), workload, written=[workload])
     assert differences([usual], state()) == ["StatefulSet ns/a is missing", "PersistentVolume ns/a is missing"]
+
+
+def test_an_object_from_a_pool_may_stand_in_for_one_with_a_fixed_name():
+    def pooled(suffix):
+        return obj("Pod", f"pool-{suffix}", {"generateName": "pool-"})
+
+    def claim(name):
+        return obj("Claim", "a", status={"pod": name})
+
+    baseline = Baseline([[state(pooled("aaaaa"), obj("Pod", "a"), claim("a"))]])
+    assert is_harmless(baseline.differences(0, state(pooled("bbbbb"), pooled("ccccc"), claim("pool-bbbbb"))))
+    assert not is_harmless(baseline.differences(0, state(pooled("bbbbb"), claim("pool-bbbbb"))))
+    assert not is_harmless(baseline.differences(0, state(pooled("bbbbb"), obj("Pod", "b"), claim("a"))))
+    assert not is_harmless(baseline.differences(0, state(*map(pooled, ("bbbbb", "ccccc", "ddddd")), claim("a"))))

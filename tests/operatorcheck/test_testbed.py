@@ -1,11 +1,14 @@
-"""Runs on one cluster: its reset, and the saved states from which they start."""
+"""Runs on one cluster: its reset, the saved states from which they start, and an edit."""
 
 import pytest
 import yaml
 
+from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._edits import Edit
+from minik8s.operatorcheck._editsearch import EditSearch
 from minik8s.operatorcheck._points import Point
 from minik8s.operatorcheck._setup import Setup
-from minik8s.operatorcheck._steps import default_steps
+from minik8s.operatorcheck._steps import Target, default_steps
 from minik8s.operatorcheck._testbed import Plan, Pool
 from minik8s.operatorcheck._trial import Expectation, NotResumable, Trial
 from tests.operatorcheck.test_command import HERE, OPERATOR, widget
@@ -14,12 +17,13 @@ from tests.waiting import eventually_async
 pytestmark = pytest.mark.cluster
 
 DELETION = Point.parse("error-500:3:delete:Secret:a:1")
+EXTRA = (Target.from_object(widget()), Edit("switch", ("spec", "extra"), None, True))
 
 
 class Runs:
     def __init__(self, habits):
         setup = Setup(list(yaml.safe_load_all((HERE / "widgets.yaml").read_text())), "default")
-        self.plan = Plan(setup, default_steps([widget(replicas=1)]), [*OPERATOR, *habits], settle=0.4)
+        self.plan = Plan(setup, default_steps([widget(replicas=1)]), [*OPERATOR, *habits], settle=0.4, edits=[EXTRA])
         self.warnings = []
         self.pool = Pool(self.plan, 1, self.warnings.append)
 
@@ -73,3 +77,16 @@ async def test_an_operator_that_changes_a_saved_state_is_not_judged_from_there(r
     await runs.learn()
     with pytest.raises(NotResumable, match="Secret default/a"):
         await runs.disturb(resume=True)
+
+
+@pytest.mark.parametrize(("runs", "is_warning"), [([], True), (["never-switches-off"], False)], indirect=["runs"])
+async def test_what_a_removed_boolean_leaves_is_a_bug_only_if_false_leaves_it_too(runs, is_warning):
+    await runs.learn()
+    is_healthy = {Ref("example.com", "Widget", "default", "a"): True}
+    search = EditSearch(runs.plan, runs.pool, runs.expectation, is_healthy, timeout=0.4)
+    announced = []
+    await search.explore(announced.append)
+    assert announced == list(search.findings())
+    assert [(each.identities, each.is_warning) for each in announced] == [
+        (["ignored-change:Widget:spec.extra"], is_warning)
+    ]

@@ -98,3 +98,15 @@ def test_a_fault_that_makes_the_operator_follow_an_ignored_change_is_told_from_o
     [other_field] = from_a(workload(replicas=0), *A[1:], value="a")
     [lost] = from_a(*A[1:], value="a")
     assert [is_caught_up(ignored, each) for each in (followed, other_field, lost)] == [True, False, False]
+
+
+def test_a_change_of_a_template_need_not_reach_what_was_made_from_it():
+    template = SAMPLE._replace(kind="WidgetTemplate")
+    found = lag(template, IMAGE, from_a(workload("b"), *A[1:]), from_a(*A), [SAMPLE], is_undo=False)
+    assert found.is_doubtful
+
+
+def test_a_finding_is_headed_by_what_must_follow_and_not_by_a_claim():
+    b = [workload("b"), A[1], obj("PersistentVolumeClaim", "data", spec={"image": "b"}), A[3]]
+    [finding] = findings([judged(b, A)], [])
+    assert finding.summary.endswith("does not reach its StatefulSet")

@@ -48,11 +48,12 @@ class Operator:
                 await self.secrets.delete("a", "default")
         while True:
             listed = await self.widgets.list(resource_version=version)
+            is_start = bool(version)
             version = ""
             KNOWN.intersection_update(widget["metadata"]["name"] for widget in listed["items"])
             for widget in listed["items"]:
                 await retrying(self.reconcile, widget)
-            if "edge-triggered" not in BUGS:
+            if "edge-triggered" not in BUGS and not (is_start and "needs-its-cache" in BUGS):
                 await retrying(self.prune_records)
             with ignoring(410):
                 async for event in self.widgets.watch(resource_version=listed["metadata"]["resourceVersion"]):
@@ -94,6 +95,16 @@ class Operator:
         with ignoring(409, 422):
             await self.widgets.patch(widget["metadata"]["name"], {"metadata": metadata}, "default")
 
+    async def switch_extra(self, widget, owner):
+        """Create a ConfigMap if ``extra`` is true, and delete it if that is false. An absent one leaves it as it is."""
+        name = f"{widget['metadata']['name']}-extra"
+        extra = widget["spec"].get("extra")
+        with ignoring(404, 409):
+            if extra:
+                await self.maps.create({"metadata": {"name": name, "ownerReferences": [owner]}}, "default")
+            elif extra is False and "never-switches-off" not in BUGS:
+                await self.maps.delete(name, "default")
+
     async def create_children(self, widget):
         name = widget["metadata"]["name"]
         owner = {"apiVersion": "example.com/v1", "kind": "Widget", "name": name, "uid": widget["metadata"]["uid"]}
@@ -109,6 +120,7 @@ class Operator:
                 await retrying(self.maps.create, token, "default")
             else:
                 await self.maps.create(token, "default")
+        await self.switch_extra(widget, owner)
         data = {"replicas": str(widget["spec"]["replicas"])}
         if "creates-only" in BUGS:
             with ignoring(409):
