@@ -19,6 +19,9 @@ _COUNT = re.compile(r"(?i).*(replicas|size|count|instances|workers|members|nodes
 _TEXT = re.compile(r"(?i).*(text|message|value|greeting|description|title|content|foo)")
 _IMAGE = re.compile(r"(?i).*image")
 _VARIABLES = re.compile(r"(?i).*env(s|vars)?")
+_TOLERATIONS = re.compile(r"(?i).*tolerations")
+_NODE_SELECTOR = re.compile(r"(?i).*nodeSelector")
+_PORT = re.compile(r"port|servicePort|containerPort")
 _METADATA_MAP = re.compile(r"(?i)(?!match|selector).*(labels|annotations)")
 _QUANTITY_KEY = re.compile(r"(?i).*(cpu|memory|storage|size|capacity)")
 _QUANTITY = re.compile(r"(\d{1,9})(m|[KMGT]i|[kMGT]|)")
@@ -28,6 +31,8 @@ _ABSENT_LEVELS = 2
 _KEY = "minik8s.io/updated"
 _OTHER_IMAGE = "registry.example/updated:1.0.0"
 _VARIABLE = {"name": "MINIK8S_UPDATED", "value": "true"}
+_TOLERATION = {"key": _KEY, "operator": "Exists"}
+_OTHER_PORT = 18080
 
 
 class Edit(NamedTuple):
@@ -65,6 +70,8 @@ class Edit(NamedTuple):
         return edited
 
     def __str__(self) -> str:
+        if isinstance(self.new, str) and self.new == f"{self.old}\n":
+            return f"{self.field} with a line break added"
         return f"{self.field} removed" if self.new is None else f"{self.field} = {orjson.dumps(self.new).decode()}"
 
 
@@ -116,16 +123,20 @@ def _of_field(path: _Path, value: Any, schema: Object, levels: int) -> Iterator[
         yield from _of_object(path, value, schema)
     elif value is None and schema.get("type") == "object":
         yield from _of_absent_object(path, schema, levels)
-    elif value is None and _holds_variables(path, schema):
-        yield Edit("add", path, None, [_VARIABLE])
+    elif value is None and (item := _item_to_add(path, schema)):
+        yield Edit("add", path, None, [item])
     else:
         for sort, new in _other_values(path, schema.get("default") if value is None else value, schema):
             yield Edit(sort, path, value, new)
 
 
-def _holds_variables(path: _Path, schema: Object) -> bool:
+def _item_to_add(path: _Path, schema: Object) -> Object | None:
+    """Return a harmless item for a list of variables or tolerations."""
     fields = _mapping(_mapping(schema.get("items")).get("properties"))
-    return bool(_VARIABLES.fullmatch(str(path[-1]))) and fields.keys() >= _VARIABLE.keys()
+    for names, item in ((_VARIABLES, _VARIABLE), (_TOLERATIONS, _TOLERATION)):
+        if names.fullmatch(str(path[-1])) and fields.keys() >= item.keys():
+            return item
+    return None
 
 
 def _of_object(path: _Path, value: Object, schema: Object) -> Iterator[Edit]:
@@ -145,6 +156,8 @@ def _of_absent_object(path: _Path, schema: Object, levels: int) -> Iterator[Edit
     """Yield edits that add an object with a single field, unless it requires others."""
     if _METADATA_MAP.fullmatch(str(path[-1])) and schema.get("additionalProperties"):
         yield Edit("add", path, None, {_KEY: "true"})
+    elif _NODE_SELECTOR.fullmatch(str(path[-1])) and schema.get("additionalProperties"):
+        yield Edit("add", path, None, {"kubernetes.io/os": "linux"})
     elif path[-2:] == ("resources", "limits"):
         yield Edit("add", path, None, {"memory": "64Gi"})  # above any default request
     for key, field_schema in _mapping(schema.get("properties")).items() if levels else ():
@@ -163,6 +176,8 @@ def _other_values(path: _Path, value: Any, schema: Object) -> Iterator[tuple[Sor
         yield "switch", not value
     elif (isinstance(value, int) or absent_type == "integer") and _COUNT.fullmatch(key):
         yield from _other_counts(value, schema)
+    elif schema.get("type") == "integer" and _PORT.fullmatch(key) and value != _OTHER_PORT:
+        yield "add", _OTHER_PORT
     elif isinstance(value, str) and not schema.get("enum"):
         yield from _other_strings(path, value)
     elif absent_type == "string" and _TEXT.fullmatch(key):
@@ -193,12 +208,14 @@ def _other_strings(path: _Path, text: str) -> Iterator[tuple[Sort, str]]:
             yield "resize", f"{int(quantity[1]) // 2}{quantity[2]}"
     elif quantity and int(quantity[1]):
         yield "resize", f"{int(quantity[1]) * 2}{quantity[2]}"
-    elif _TEXT.fullmatch(key):
+    elif _TEXT.fullmatch(key) or "\n" in text:
         yield "text", _other_text(text)
 
 
 def _other_text(text: str) -> str:
-    """Return a changed text. A number stays one, and padded base64 stays valid."""
+    """Return a changed text. A number stays one, and a configuration file or padded base64 stays valid."""
+    if "\n" in text:
+        return f"{text}\n"
     if re.fullmatch(r"[0-9]{1,9}", text):
         return str(int(text) + 1)
     return _other_secret(text) if _BASE64.fullmatch(text.replace("=", "A")) else f"{text}-updated"

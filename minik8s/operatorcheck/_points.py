@@ -11,7 +11,9 @@ from minik8s.operatorcheck._baseline import Names
 from minik8s.operatorcheck._checkpoint import Ref
 
 _T = TypeVar("_T")
-Fault = Literal["crash", "lost-reply", "error-500", "error-503", "stale", "unseen", "unseen-until-next"]
+Fault = Literal[
+    "crash", "lost-reply", "error-500", "error-503", "stale", "unseen", "unseen-until-next", "unseen-until-restart"
+]
 ERROR_CODES = {"error-500": 500, "error-503": 503}
 #: Fault -> the class under which reports count it.
 CLASSES: dict[Fault, str] = {
@@ -22,6 +24,7 @@ CLASSES: dict[Fault, str] = {
     "stale": "stale",
     "unseen": "unseen",
     "unseen-until-next": "unseen",
+    "unseen-until-restart": "unseen",
 }
 _POINT_ID = re.compile(
     r"(?P<fault>[\w-]+):(?P<step>\d{1,6})(?:-(?P<restart>\d{1,6}))?"
@@ -122,6 +125,7 @@ class Point(NamedTuple):
             "crash": f"the operator was killed after '{self.action}', and restarted",
             "lost-reply": f"'{self.action}' was applied, but answered with 504",
             "unseen": f"the operator's watch expired instead of showing '{self.action}'",
+            "unseen-until-restart": f"the operator was restarted before its watch showed '{self.action}'",
         }
         if self.fault in ERROR_CODES:
             return f"In {step}, '{self.action}' failed with {ERROR_CODES[self.fault]}."
@@ -178,6 +182,7 @@ def _points_of(number: int, step: StepActions) -> Iterator[Point]:
         yield Point("unseen", number, event)
         if event.verb == "DELETED" and event.kind in step.recreated:
             yield Point("unseen-until-next", number, event)
+            yield Point("unseen-until-restart", number, event)
 
 
 def _stale_points(steps: Sequence[StepActions]) -> Iterator[Point]:

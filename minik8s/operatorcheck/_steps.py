@@ -159,6 +159,7 @@ def default_steps(samples: Sequence[Object], setup: Sequence[Object] = ()) -> li
         "scale down": scale_down,
         "scale up again": undoing(scale_down),
         "change an image": unless_updated(updates("image", subjects)),
+        "change a text": unless_updated(updates("text", subjects)),
         "resize": unless_updated(updates("resize", subjects)),
         "change the other samples": updates("text", [change for change in create if change not in subjects]),
         "switch": switch,

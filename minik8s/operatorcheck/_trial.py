@@ -454,6 +454,8 @@ class Trial:
         is_first = point.fault == "unseen-until-next" and step == point.step
         if injector.has_injected and is_first and self._deleted.isdisjoint(checkpoint.objects):
             return True
+        if injector.has_injected and point.fault == "unseen-until-restart":
+            await self._run.restart()  # an informer that only lists again still learns that its cached object is gone
         injector.released.set()
         return False
 

@@ -165,6 +165,14 @@ def test_a_command_gets_its_deployments_arguments_and_its_webhook_may_lag_behind
     assert point["status"] == "passed"
 
 
+def test_a_clean_up_that_survives_an_expired_watch_may_not_survive_a_restart(check):
+    points = [f"{fault}:3:DELETED:Widget:a:1" for fault in ("unseen", "unseen-until-restart")]
+    flags = ["--timeout=0.4s", *(f"--only={point}" for point in points)]
+    report = check.run(*flags, "--", *OPERATOR, "needs-its-cache", "without-finalizer", code=1)
+    assert [point["status"] for point in report["points"]] == ["passed", "failed"]
+    assert report["findings"][0]["summary"] == "ConfigMap widgets-system/a should not exist"
+
+
 def test_an_ignored_change_fails_the_check_and_a_refusal_that_the_operator_expects_does_not(check):
     report = check.run("--timeout=1s", "--only=undisturbed", "--", *OPERATOR, "creates-only", "probes", code=1)
     errors = [finding["identities"] for finding in report["findings"] if finding["severity"] == "error"]

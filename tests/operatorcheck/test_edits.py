@@ -94,3 +94,19 @@ def test_each_field_of_the_spec_is_checked_before_any_is_twice():
     sample["spec"] = {"options": {f"flag{number}": True for number in range(30)}, "tls": {"server": {"on": True}}}
     fields = [edit.field for _, edit in single_edits([sample], [])]
     assert fields[:2] == ["spec.options.flag0", "spec.tls.server.on"]
+
+
+def test_a_toleration_a_node_selector_and_a_port_are_set():
+    tolerations = {"type": "array", "items": of_object(key=STRING, operator=STRING)}
+    selector = {"type": "object", "additionalProperties": STRING}
+    port = {"type": "integer", "default": 80}
+    assert edited({}, workerTolerations=tolerations, nodeSelector=selector, port=port, nodePort=port) == [
+        'spec.workerTolerations = [{"key":"minik8s.io/updated","operator":"Exists"}]',
+        "spec.port = 18080",
+        'spec.nodeSelector = {"kubernetes.io/os":"linux"}',
+    ]
+
+
+def test_a_text_of_several_lines_gets_another_line_break_which_any_format_allows():
+    [edit] = edits(widget({"settings": '{\n"a": 1}'}), {})
+    assert (edit.new, str(edit)) == ('{\n"a": 1}\n', "spec.settings with a line break added")
