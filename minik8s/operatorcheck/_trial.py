@@ -111,8 +111,8 @@ class Trial:
     """One run on a testbed. Without an ``expectation``, only ``observe`` works.
 
     A step is not done before the operator has its usual watches open, unless ``awaits_watches`` is false. An
-    undisturbed run adds to ``varying`` the kinds and paths of the fields that stay unexpected for a whole wait, and does
-    not wait for them again.
+    undisturbed run adds to ``varying`` the kinds and paths of the fields that stay unexpected for a whole wait, and
+    does not wait for them again.
     """
 
     def __init__(
