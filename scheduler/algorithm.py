@@ -25,8 +25,8 @@ _MIN_FEASIBLE = 100
 _MAX_CACHED_RESULTS = 200_000
 _MAX_SHAPES = 128
 
-#: (node generation, rejection, sum of final scores, raw scores to be normalized)
-NodeResult = tuple[int, Rejection | None, float, tuple[float, ...]]
+#: (rejection, sum of final scores, raw scores to be normalized)
+NodeResult = tuple[Rejection | None, float, tuple[float, ...]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,18 +36,20 @@ class ScheduleResult:
     feasible: int
 
 
-class _Shape:
-    """Caches filter and score results by node for a group of pods with identical scheduling fields, such as replicas.
+class _Shape(dict[NodeInfo, NodeResult]):
+    """Each node's filter and score results for a group of pods with identical scheduling fields, such as replicas.
 
-    It covers only the plugins whose result depends on nothing but the pod and that node (``Plugin.local``).
+    It covers only the plugins whose result depends on nothing but the pod and that node (``Plugin.local``). A node is
+    evaluated when it is first looked up.
     """
 
-    __slots__ = ("_filters", "_final_scorers", "_raw_scorers", "image_epoch", "normalizing", "results")
+    __slots__ = ("_distinct", "_filters", "_final_scorers", "_generation", "_raw_scorers", "image_epoch", "normalizing")
 
     def __init__(self, pod: PodInfo, plugins: Sequence[Plugin], cluster: Cache) -> None:
         self.image_epoch = cluster.image_epoch
-        self.results: dict[str, NodeResult] = {}
         self.normalizing: list[Plugin] = []
+        self._generation = cluster.generation
+        self._distinct: dict[NodeResult, NodeResult] = {}
         self._filters: list[NodeFilter] = []
         self._final_scorers: list[tuple[int, NodeScore]] = []
         self._raw_scorers: list[NodeScore] = []
@@ -61,17 +63,30 @@ class _Shape:
                     self.normalizing.append(plugin)
                     self._raw_scorers.append(score)
 
-    def evaluate(self, node: NodeInfo) -> NodeResult:
+    def __missing__(self, node: NodeInfo) -> NodeResult:
         rejection = self.reject(node)
-        if rejection is not None:
-            return node.generation, rejection, 0, ()
+        result: NodeResult = (rejection, 0, ()) if rejection is not None else self._score(node)
+        self[node] = result
+        return result
+
+    def _score(self, node: NodeInfo) -> NodeResult:
         total = 0.0
         for weight, score in self._final_scorers:
             total += weight * score(node)
-        return node.generation, None, total, tuple([score(node) for score in self._raw_scorers])
+        result = (None, total, tuple([score(node) for score in self._raw_scorers]))
+        # Most nodes of a large cluster score alike. One shared tuple stays in the CPU's cache; thousands do not.
+        return self._distinct.setdefault(result, result)
 
     def reject(self, node: NodeInfo) -> Rejection | None:
         return first_rejection(self._filters, node)
+
+    def forget_changed(self, cluster: Cache) -> None:
+        """Drop the results of the nodes that have changed since the last call."""
+        for node in cluster.changed_since(self._generation):
+            self.pop(node, None)
+        self._generation = cluster.generation
+        if len(self._distinct) > len(cluster.nodes):
+            self._distinct.clear()
 
 
 def num_feasible_nodes_to_find(total: int, percentage: int = 0) -> int:
@@ -171,6 +186,7 @@ class Algorithm:
         shape = self._shapes.get(key)
         if shape is not None and shape.image_epoch == self.cluster.image_epoch:
             self._shapes.move_to_end(key)
+            shape.forget_changed(self.cluster)
             return shape
         shape = _Shape(pod, self._local, self.cluster)
         if cache:
@@ -205,23 +221,16 @@ class Algorithm:
         start = self._next_start_index % total if all_nodes and total else 0
         feasible: list[NodeInfo] = []
         rejections: dict[str, Rejection] = {}
-        results = shape.results
-        evaluate = shape.evaluate
         nominated = self.nominator.nodes
         for index in range(start - total, start):  # a negative index counts from the end, so this wraps around
             node = candidates[index]
-            name = node.name
-            result = results.get(name)
-            if result is None or result[0] != node.generation:
-                result = evaluate(node)
-                results[name] = result
-            rejection = result[1]
+            rejection = shape[node][0]
             if rejection is None and filters:
                 rejection = first_rejection(filters, node)
-            if rejection is None and nominated and name in nominated:
+            if rejection is None and nominated and node.name in nominated:
                 rejection = self._filter_with_nominated_pods(pod, node)
             if rejection is not None:
-                rejections[name] = rejection
+                rejections[node.name] = rejection
                 continue
             feasible.append(node)
             if len(feasible) >= enough:
@@ -267,11 +276,12 @@ class Algorithm:
     # --- scoring
 
     def _total_scores(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> list[float]:
-        cached = shape.results
-        results = [cached.get(node.name) or shape.evaluate(node) for node in feasible]
-        totals = [result[2] for result in results]
-        for index, plugin in enumerate(shape.normalizing):
-            totals = _add_normalized_scores(totals, plugin, [result[3][index] for result in results])
+        results = [shape[node] for node in feasible]
+        totals = [result[1] for result in results]
+        raw = [result[2] for result in results]
+        if raw.count(raw[0]) < len(raw):
+            for plugin, scores in zip(shape.normalizing, zip(*raw, strict=True), strict=True):
+                totals = _add_normalized_scores(totals, plugin, scores)
         for plugin in self._global:
             score = plugin.score(pod, self.cluster, feasible)
             if score is not None:
@@ -285,7 +295,7 @@ class Algorithm:
         return winners[0] if len(winners) == 1 else self._rng.choice(winners)
 
 
-def _add_normalized_scores(totals: list[float], plugin: Plugin, raw: list[float]) -> list[float]:
+def _add_normalized_scores(totals: list[float], plugin: Plugin, raw: Sequence[float]) -> list[float]:
     if raw.count(raw[0]) == len(raw) or plugin.normalize is None:
         return totals
     weight = plugin.weight

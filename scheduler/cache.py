@@ -15,6 +15,8 @@ from minik8s.scheduler.placed import PlacedPods, Topology
 from minik8s.scheduler.pod import PodInfo
 
 _MAX_TOPOLOGIES = 64
+#: Says whether a node is part of a topology.
+_Includes = Callable[[NodeInfo], bool] | None
 
 
 class Cache:
@@ -31,7 +33,7 @@ class Cache:
         self._image_nodes: dict[str, int] = {}
         self._order: list[NodeInfo] | None = []
         self._changes: OrderedDict[str, NodeInfo] = OrderedDict()
-        self._topologies: dict[tuple[str, Hashable], Topology] = {}
+        self._topologies: dict[tuple[str, Hashable], tuple[Topology, _Includes]] = {}
         self.placed = PlacedPods()
         self.epoch = 0
         self.affinity_nodes = 0
@@ -76,14 +78,20 @@ class Cache:
 
     def topology(self, key: str, name: Hashable = None, includes: Callable[[NodeInfo], bool] | None = None) -> Topology:
         """Return the domains of a node label; see ``ChangingCluster.topology``."""
-        topology = self._topologies.get((key, name))
+        topology, _ = self._topologies.get((key, name), (None, None))
         if topology is None:
-            values = {n.name: n.labels[key] for n in self.nodes if key in n.labels and (not includes or includes(n))}
+            values = {node.name: value for node in self.nodes if (value := _domain(node, key, includes)) is not None}
             if len(self._topologies) >= _MAX_TOPOLOGIES:
                 self._topologies.clear()
             topology = Topology(values, dict.fromkeys(values.values(), 0))
-            self._topologies[key, name] = topology
+            self._topologies[key, name] = (topology, includes)
         return topology
+
+    def _drop_outdated_topologies(self, changed: NodeInfo) -> None:
+        """Drop the topologies that a node has joined, left or moved in."""
+        for (key, name), (topology, includes) in list(self._topologies.items()):
+            if topology.values.get(changed.name) != _domain(changed, key, includes):
+                del self._topologies[key, name]
 
     def _mark_changed(self, info: NodeInfo) -> None:
         self._changes[info.name] = info
@@ -117,9 +125,8 @@ class Cache:
             self.image_epoch += 1
         if change & ClusterEvent.NODE_ADD or info.zone != updated.zone:
             self._order = None
-        if change:
-            self._topologies.clear()
         info.set_node(node)
+        self._drop_outdated_topologies(info)
         self._mark_changed(info)
         return info, change
 
@@ -230,6 +237,11 @@ class DryRunView:
 
     def image_nodes(self, image: str) -> int:
         return self._cluster.image_nodes(image)
+
+
+def _domain(node: NodeInfo, key: str, includes: _Includes) -> str | None:
+    """Return the node's value of a topology label, or None if it has none or is not included."""
+    return node.labels.get(key) if includes is None or includes(node) else None
 
 
 def _interleave_zones(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:

@@ -4,7 +4,7 @@ Topology spreading and anti-affinity need them for every pod of a workload. Only
 labels are tested, and between two pods only on the nodes that have changed.
 """
 
-from collections import Counter, OrderedDict
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Protocol
 
@@ -14,6 +14,8 @@ from minik8s.scheduler.placed import PlacedPods, Topology
 from minik8s.scheduler.pod import PodInfo
 
 _MAX_COUNTERS = 256
+#: For how many topologies a counter keeps its totals up to date. Workloads mostly spread over hosts and zones.
+_MAX_TOPOLOGIES = 2
 
 
 class ChangingCluster(Protocol):
@@ -46,7 +48,7 @@ class ChangingCluster(Protocol):
 class PodCounter:
     """Counts the pods matching one selector, by node name in ``counts``. Call ``catch_up`` before reading."""
 
-    __slots__ = ("_epoch", "_generation", "_namespaces", "_selector", "_terminating", "counts")
+    __slots__ = ("_epoch", "_generation", "_namespaces", "_selector", "_terminating", "_totals", "counts")
 
     def __init__(self, namespaces: frozenset[str], selector: Selector, *, terminating: bool) -> None:
         self._namespaces = namespaces
@@ -55,6 +57,7 @@ class PodCounter:
         self._epoch = -1
         self._generation = -1
         self.counts: Counter[str] = Counter()  # holds no zeros
+        self._totals: deque[tuple[Topology, Counter[str]]] = deque(maxlen=_MAX_TOPOLOGIES)
 
     def catch_up(self, cluster: ChangingCluster) -> None:
         """Bring ``counts`` up to date."""
@@ -65,6 +68,7 @@ class PodCounter:
             self._epoch = cluster.epoch
             self._generation = -1
             counts.clear()
+            self._totals.clear()
         if candidates is None:
             changed = ((node.name, node.pods.values()) for node in cluster.changed_since(self._generation))
         elif self._generation < 0:
@@ -73,11 +77,20 @@ class PodCounter:
             names = (node.name for node in cluster.changed_since(self._generation))
             changed = ((name, candidates.get(name, ())) for name in names if name in candidates or name in counts)
         for name, pods in changed:
-            if count := self._matching(pods):
-                counts[name] = count
-            else:
-                counts.pop(name, None)
+            self._set_count(name, self._matching(pods))
         self._generation = cluster.generation
+
+    def _set_count(self, node_name: str, count: int) -> None:
+        increase = count - self.counts.get(node_name, 0)
+        if not increase:
+            return
+        for topology, totals in self._totals:
+            if node_name in topology.values:
+                totals[topology.values[node_name]] += increase
+        if count:
+            self.counts[node_name] = count
+        else:
+            del self.counts[node_name]
 
     def by_value(self, cluster: ChangingCluster, topology_key: str) -> dict[str, int]:
         """Return the matching pod count for every value of the node label."""
@@ -85,12 +98,14 @@ class PodCounter:
 
     def by_domain(self, topology: Topology) -> dict[str, int]:
         """Return the matching pod count for every domain of a topology."""
-        totals = topology.zeros.copy()
-        values = topology.values
-        for name, count in self.counts.items():
-            if name in values:
-                totals[values[name]] += count
-        return totals
+        totals = next((totals for known, totals in self._totals if known is topology), None)
+        if totals is None:
+            totals = Counter()
+            for name, count in self.counts.items():
+                if name in topology.values:
+                    totals[topology.values[name]] += count
+            self._totals.append((topology, totals))
+        return {**topology.zeros, **totals}
 
     def count(self, node: NodeInfo) -> int:
         """Count the matching pods on this node, without the cache."""

@@ -5,7 +5,8 @@ is found through Services and the owner's selector.
 """
 
 import math
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import repeat
 from operator import add
 from typing import Any, Protocol
@@ -24,6 +25,8 @@ from minik8s.scheduler.pod_counter import PodCounter, PodCounters
 
 _NAME = "PodTopologySpread"
 _HOSTNAME = "kubernetes.io/hostname"
+#: The raw score of a node that lacks a constraint's topology label.
+_IGNORED = -1
 _DEFAULTS = ((_HOSTNAME, 3), (ZONE_LABEL, 5))
 _SKEWED = Rejection(_NAME, "node(s) didn't match pod topology spread constraints", resolvable=True)
 _NO_LABEL = Rejection(
@@ -88,6 +91,13 @@ class _Inclusion:
         if constraint.honor_affinity and self._affinity is not None and not self._affinity(node):
             return False
         return not (constraint.honor_taints and node.taints and untolerated(node.taints, self._tolerations))
+
+
+def _label_values(cluster: ClusterView, key: str) -> Mapping[str, str]:
+    """Return the value of a label by node name, for the nodes that have it."""
+    if cluster.live_cache is not None:
+        return cluster.live_cache.topology(key).values
+    return {node.name: node.labels[key] for node in cluster.nodes if key in node.labels}
 
 
 class PodTopologySpread(Plugin):
@@ -205,12 +215,13 @@ class PodTopologySpread(Plugin):
         # also work in clusters without zones.
         keys = {c.topology_key for c in constraints} if has_explicit_constraints else set()
         nodes = [node for node in feasible if keys <= node.labels.keys()] if keys else feasible
+        names = [node.name for node in nodes]
         inclusion = _Inclusion(pod)
-        totals: Iterable[float] = repeat(0.0, len(nodes))
+        totals: Iterable[float] = repeat(0.5)  # so that the floor rounds to the nearest
         for constraint in constraints:
-            totals = map(add, totals, self._raw_scores(pod, constraint, keys, inclusion, cluster, nodes))
-        scores = {node: math.floor(total + 0.5) for node, total in zip(nodes, totals, strict=True)}
-        return lambda node: scores.get(node, -1)
+            totals = map(add, totals, self._raw_scores(pod, constraint, keys, inclusion, cluster, names))
+        scores = defaultdict(lambda: _IGNORED, zip(nodes, map(math.floor, totals), strict=True))
+        return scores.__getitem__
 
     def _raw_scores(
         self,
@@ -219,20 +230,25 @@ class PodTopologySpread(Plugin):
         keys: set[str],
         inclusion: _Inclusion,
         cluster: ClusterView,
-        nodes: Sequence[NodeInfo],
+        names: Sequence[str],
     ) -> Iterable[float]:
-        """Score each node against one constraint, by the matching pods in its domain, or 0 if it has no domain.
+        """Score each named node against one constraint, by the matching pods in its domain, or 0 if it has no domain.
 
         A pod weighs more the more domains there are: with few, one more pod says little about balance.
         """
         key = constraint.topology_key
         offset = constraint.max_skew - 1
+        domain_of = _label_values(cluster, key)
         if key == _HOSTNAME:
-            on_node = self._counter(pod, constraint, cluster).counts.get
-            weight = math.log(len(nodes) + 2)
-            return [on_node(node.name, 0) * weight + offset if key in node.labels else 0 for node in nodes]
+            on_node = self._counter(pod, constraint, cluster).counts
+            weight = math.log(len(names) + 2)
+            by_name = {name: on_node[name] * weight + offset for name in on_node.keys() & names}
+            some_lack_label = len(domain_of) < len(cluster.nodes)
+            if some_lack_label:
+                by_name |= {name: 0 for name in names if name not in domain_of}
+            return map(by_name.get, names, repeat(offset))  # a node without a matching pod scores the offset
 
-        domains = [node.labels.get(key) for node in nodes]
+        domains = list(map(domain_of.get, names))
         distinct = set(domains)
         values = {domain or "" for domain in distinct}
         counts = self._count_by_domain(pod, constraint, keys, inclusion, cluster) if values != {""} else {}
@@ -242,7 +258,7 @@ class PodTopologySpread(Plugin):
 
     @staticmethod
     def normalize(scores: Sequence[float]) -> list[int]:
-        """Give the highest score to the node with the fewest matching pods. Ignored nodes, marked -1, score 0."""
+        """Give the highest score to the node with the fewest matching pods. Ignored nodes score 0."""
         counted = {score for score in set(scores) if score >= 0}
         highest = max(counted, default=0)
         lowest = min(counted, default=0)
