@@ -7,6 +7,7 @@ of our hollow nodes, so only the control planes differ. The side ``unthrottled``
 requests a second that its controllers and its scheduler have by default.
 
 ``--suite`` names an operator's envtest suite, as ``go test -c`` builds it, and the folder in which it must run.
+Upstream's API server does not start under envtest on a machine without a default route.
 """
 
 import argparse
@@ -133,12 +134,13 @@ def running(side: str, real: Path) -> Iterator[Cluster]:
 
 
 def time_chart(times: Times, side: str, cluster: Cluster, helm: str, chart: Path) -> None:
-    """Install the chart and uninstall it, waiting for both."""
-    with times.measure("helm install", side):
-        execute([helm, "install", "shop", chart, "--wait"], cluster.environment)
-    with times.measure("helm uninstall", side):
-        execute([helm, "uninstall", "shop", "--wait"], cluster.environment)
-    cluster.wait_until(lambda: not cluster.list("pods"), _TIMEOUT)
+    """Install the chart and uninstall it, twice. The first installation also makes the server render OpenAPI."""
+    for job in ("helm install", "helm install again"):
+        with times.measure(job, side):
+            execute([helm, "install", "shop", chart, "--wait"], cluster.environment)
+        with times.measure("helm uninstall", side):
+            execute([helm, "uninstall", "shop", "--wait"], cluster.environment)
+        cluster.wait_until(lambda: not cluster.list("pods"), _TIMEOUT)
 
 
 def is_rolled_out(obj: Object) -> bool:
@@ -161,10 +163,10 @@ def time_rollout(times: Times, side: str, cluster: Cluster) -> None:
 
 
 def time_suite(times: Times, flags: argparse.Namespace, scratch: Path) -> None:
-    """Run the envtest suite once on each API server. It starts no controllers, so nothing is throttled."""
+    """Run the envtest suite on each API server in turn. It starts no controllers, so nothing is throttled."""
     folder, *command = flags.suite
     execute([sys.executable, "-m", "minik8s", "envtest", "--bin-dir", scratch / "assets"], dict(os.environ))
-    for side, assets in (("ours", scratch / "assets"), ("upstream", flags.real)):
+    for side, assets in (("ours", scratch / "assets"), ("upstream", flags.real)) * flags.runs:
         with times.measure("envtest suite", side):
             execute(command, {**os.environ, "KUBEBUILDER_ASSETS": str(assets)}, folder)
 
@@ -174,7 +176,7 @@ def parse_flags() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--real", type=os.path.abspath, required=True, help="the folder of upstream's binaries")
     parser.add_argument("--helm", default="helm")
-    parser.add_argument("--runs", type=int, default=3, help="how often each job but the suite runs")
+    parser.add_argument("--runs", type=int, default=3, help="how often each job runs")
     parser.add_argument("--suite", nargs=argparse.REMAINDER, help="FOLDER BINARY [ARGUMENT ...]; it must come last")
     flags = parser.parse_args()
     flags.real = Path(flags.real)
