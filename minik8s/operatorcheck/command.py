@@ -41,7 +41,7 @@ _EXIT_FINDINGS = 1
 _EXIT_INTERRUPTED = 130
 #: Each job has a cluster, and a machine has room for 32.
 _MAX_JOBS = 16
-#: A run waits for quiet for about two thirds of its time.
+#: More than one, because a run spends much of its time waiting for quiet.
 _JOBS_PER_CPU = 3
 
 
