@@ -41,7 +41,7 @@ class ChangingCluster(Protocol):
     def topology(self, key: str, name: Hashable = None, includes: Callable[[NodeInfo], bool] | None = None) -> Topology:
         """Return the domains of a node label, over all nodes or those that ``includes`` accepts.
 
-        The result is cached under ``name`` until a node's labels or taints change, so ``includes`` may read only those.
+        The result is cached under ``name`` until a Node's change alters it, so ``includes`` may not read a node's pods.
         """
 
 
