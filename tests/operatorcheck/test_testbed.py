@@ -61,6 +61,23 @@ async def test_a_reset_leaves_what_the_api_server_creates_after_its_start(runs):
     assert not [warning for warning in runs.warnings if "keep changing" in warning]
 
 
+async def test_a_reset_names_the_kinds_that_come_back_after_every_restore(runs, monkeypatch):
+    monkeypatch.setattr("minik8s.operatorcheck._testbed._RESTORES", 2)
+    async with runs.pool.testbed() as bed:
+        configmaps = bed.observer.client.resource("v1", "configmaps")
+        calm = bed.observer.calm
+
+        async def write_and_calm():
+            made = await configmaps.create({"metadata": {"generateName": "stubborn-", "namespace": "default"}})
+            name = made["metadata"]["name"]
+            await eventually_async(lambda: any(ref.name == name for ref in bed.observer.recorder.objects), name)
+            await calm()
+
+        monkeypatch.setattr(bed.observer, "calm", write_and_calm)
+        await bed.reset()
+    assert "runs are slow, since these keep changing without the operator: ConfigMap" in runs.warnings
+
+
 async def test_a_run_starts_in_the_saved_state_before_its_fault_and_ends_as_a_replay_does(runs):
     await runs.learn()
     replayed = await runs.disturb(resume=False)
