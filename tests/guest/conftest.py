@@ -49,7 +49,8 @@ class Account:
     def diagnosis(self):
         home = "/root" if self.is_root else "/home/user"
         logs = f"sudo sh -c 'tail -n 15 {home}/.mk8s/*/logs/*.log'"
-        script = f"set +e; {self.command} get pods -A; {self.command} get events --field-selector type=Warning; {logs}"
+        state = f"{self.command} get pods -A; {self.command} get events --field-selector type=Warning"
+        script = f"set +e; {state}; {logs}; sudo dmesg --level=err+"
         return self.guest.run(script, check=False).stdout
 
 

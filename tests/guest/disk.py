@@ -75,3 +75,5 @@ def copy_work_tree(root: Path) -> None:
 
 def write(root: Path, disk: Path) -> None:
     chroot.call("mke2fs", "-q", "-F", "-t", "ext4", "-O", "^has_journal,^metadata_csum", "-d", root, disk, "12G")
+    # In the guest, a damaged disk would look like a bug in whichever program reads it first.
+    chroot.call("e2fsck", "-f", "-n", disk)
