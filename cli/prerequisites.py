@@ -35,6 +35,7 @@ SUITE = {
     "iptables": "iptables",
     "kubectl": "",  # see _FROM_DEBIAN_13
     "mariadbd": "mariadb-server",
+    "mke2fs": "e2fsprogs",
     "newuidmap": "uidmap",
     "nft": "nftables",
     "podman": "podman",
@@ -60,6 +61,7 @@ _DEFAULT_TIER = {
         "ip",
         "iptables",
         "kubectl",
+        "mke2fs",
         "nft",
         "ps",
     )
@@ -67,7 +69,7 @@ _DEFAULT_TIER = {
 GUEST = {
     "debootstrap": SUITE["debootstrap"],
     "git": "git",
-    "mke2fs": "e2fsprogs",
+    "mke2fs": SUITE["mke2fs"],
     "qemu-system-x86_64": "qemu-system-x86",
     "ssh": "openssh-client",
 }
