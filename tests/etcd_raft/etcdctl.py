@@ -120,7 +120,8 @@ _MASKS = [
     (r"[\d.]+(?:ns|µs|ms|m?s)\b", "TIME"),
     (r'"took":"[^"]*"', '"took":"TIME"'),
     (r"\b\d+(?:\.\d+)? [kM]?B\b", "SIZE"),
-    (r"\b[0-9a-f]{14,16}\b", "ID"),
+    # IDs are printed without leading zeros. Ten digits or fewer, which may be a hash, occur once in 16 million IDs.
+    (r"\b[0-9a-f]{11,16}\b", "ID"),
     (r'"ts":(?:"[^"]*"|[\d.]+)', '"ts":"NOW"'),
     (r"(?m)^\d{4}-\d\d-\d\dT[\d:.]+Z", "NOW"),
     (r"(?m)^\d{4}-\d\d-\d\d [\d:.]+", "NOW"),
@@ -132,14 +133,14 @@ _MASKS = [
     (r"(member ID already exist|Peer URLs already exists)", "EXISTS"),
     (r"(?m)^(URL, ID, [\d.]+, SIZE, \w+, \w+, \d+), \d+, \d+,", r"\1, N, N,"),
     (r"(?m)^(\| URL \|.*\| +\d+ )\| +\d+ \| +\d+ \|", r"\1| N | N |"),
-    (r"(?m)^(URL, |\| URL \| +)\d{6,}", r"\1HASH"),
+    (r"(?m)^(URL, |\| URL \| +)\d+\b", r"\1HASH"),
     (r"endpoint://client-[0-9a-f-]+/", "endpoint://CLIENT/"),
     (r"etcd-endpoints://0x[0-9a-f]+/", "etcd-endpoints://POINTER/"),
 ]
 
 
-def masked(text: str, extra: tuple[tuple[str, str], ...] = ()) -> str:
-    for pattern, name in (*_MASKS, *extra):
+def masked(text: str) -> str:
+    for pattern, name in _MASKS:
         text = re.sub(pattern, name, text)
     # The time of a line of the log (only those lines begin with one), and the padding of tables around what was replaced.
     text = re.sub(r"(?m)^\{\"level\":.*$", _log_line, text)

@@ -126,7 +126,7 @@ _MASKS: list[tuple[re.Pattern[str], str]] = [
         (r"^[Ww]aiting for (?:deployment|daemon set|statefulset|partitioned roll out|\d+ pods) .*\n?", ""),
         # Five letters of generated names; upstream's alphabet has no vowels. Events have a time for a suffix.
         (r"-[bcdfghjklmnpqrstvwxz2456789]{5}(?=[\s\"',:/)]|$)", "-<any>"),
-        (r"(?<=[-=])[bcdfghjklmnpqrstvwxz2456789]{7,10}(?=-<any>|[\s\"',)]|$)", "<hash>"),
+        (r"(?<=[-=])[bcdfghjklmnpqrstvwxz2456789]{6,10}(?=-<any>|[\s\"',)]|$)", "<hash>"),
         (r"\.[0-9a-f]{16}\b", ".<any>"),
         # Allocated from the ranges of the test cluster.
         (r"\b10\.(?:96|200)\.\d+\.\d+\b", "<ip>"),

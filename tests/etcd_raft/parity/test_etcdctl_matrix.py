@@ -433,11 +433,10 @@ SESSIONS = [_watching, _keeping_alive, _electing, _locking, _mirroring]
 @pytest.mark.parametrize("play", SESSIONS, ids=[play.__name__.strip("_") for play in SESSIONS])
 @pytest.mark.parametrize("release", sorted(RELEASES))
 async def test_long_running_etcdctl_commands_match_real_etcd(pairs: dict[str, Pair], release: str, play: Play) -> None:
-    hex_ids = (r"/[0-9a-f]{12,16}\b", "/LEASE"), (r"lease [0-9a-f]{12,16}\b", "lease ID")
     stores = [store for store, _ in pairs[release].stores]
     for store in stores:
         await store.ready()
     played = await asyncio.gather(*(play(RELEASES[release], store) for store in stores))
-    ours, theirs = ([etcdctl.masked(text, hex_ids) for text in said] for said in played)
+    ours, theirs = ([etcdctl.masked(text) for text in said] for said in played)
     assert ours == theirs
     assert all(ours)
