@@ -7,35 +7,19 @@ import ipaddress
 import json
 import os
 import stat
-import subprocess
 import time
 from collections.abc import Iterator
 from functools import partial
-from pathlib import Path
-from typing import Any
 
 import pytest
 
-from minik8s.cli.prerequisites import compose_command
 from minik8s.kubelet.network.namespaces import entered
 from tests.addons.dashboard.browser import Browser, serving
-from tests.e2e.private_engine import PrivateEngine, private_engine
+from tests.e2e.compose_stack import IMAGE, MARKS, OWNER, PORT, PROJECT, Composed, compose_stack, container_of, run
 from tests.e2e.running import APPLY, ROOT, config_map, deployment, eventually
 
-pytestmark = [
-    pytest.mark.cluster,
-    pytest.mark.docker,
-    pytest.mark.ordered,
-    pytest.mark.root,
-    pytest.mark.binary("curl", "docker", "docker-compose", "dockerd", "debootstrap", "kubectl"),
-]
+pytestmark = [*MARKS, pytest.mark.ordered]
 
-PROJECT = "mk8stest"
-PORT = 16443
-IMAGE = "mk8s.local/minik8s-test"
-BASE = "mk8s.local/base"
-#: Whoever owns the clone: not root, who runs the engine.
-OWNER = 12345
 #: Recovery takes seconds, and under a minute is promised. This allows for a machine that runs other tests too.
 RECOVERY_SECONDS = 240
 PAGE = "written before the crashes"
@@ -67,36 +51,6 @@ spec:
 NODES = ("node-1", "node-2")
 
 
-def run(*command: str, folder: Path = ROOT, stdin: str | None = None, check: bool = True, timeout: float = 300) -> str:
-    settings = {"COMPOSE_PROJECT_NAME": PROJECT, "MK8S_API_PORT": str(PORT), "MK8S_IMAGE": IMAGE, "MK8S_BASE": BASE}
-    environment = {**os.environ, **settings}
-    done = subprocess.run(
-        command, input=stdin, env=environment, cwd=folder, capture_output=True, text=True, timeout=timeout, check=False
-    )
-    assert not check or done.returncode == 0, f"{' '.join(command)}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
-    return done.stdout
-
-
-def clone(target: Path, wheels: Path) -> None:
-    """The files of the work tree that belong to the project. This machine may have no way to PyPI from inside a container."""
-    run("deploy/build-base-image.sh", BASE, timeout=600)
-    run("deploy/fetch-wheels.sh", str(wheels), timeout=600)
-    target.mkdir()
-    listed = "git ls-files -z --cached --others --exclude-standard | grep -zv ^tests/"
-    run(
-        "sh",
-        "-c",
-        f'{listed} | tar -c --null -T - | tar -x -C "$0" && cp -r "$1" "$0/wheels"',
-        str(target),
-        str(wheels),
-    )
-    os.chown(target, OWNER, OWNER)
-
-
-def container_of(service):
-    return f"{PROJECT}-{service}-1"
-
-
 def pids_of(*containers):
     return run("docker", "inspect", "--format={{.State.Pid}}", *containers).split()
 
@@ -110,41 +64,10 @@ def curl(*arguments):
     return run("curl", "--silent", "--noproxy", "*", "--max-time", "5", *arguments, check=False)
 
 
-class Composed:
-    def __init__(self, folder: Path, engine: PrivateEngine) -> None:
-        self.folder = folder
-        self.engine = engine
-        self.compose_command = compose_command()
-        self.first_up = ""
-        self.kubeconfig = folder / "kubeconfig"
-
-    def compose(self, *arguments: str, check: bool = True) -> str:
-        return run(*self.compose_command, *arguments, folder=self.folder, check=check, timeout=900)
-
-    def inside(self, service: str, *command: str) -> str:
-        """Quicker than ``docker-compose exec``."""
-        return run("docker", "exec", container_of(service), *command)
-
-    def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True) -> str:
-        return run("kubectl", "--kubeconfig", str(self.kubeconfig), *arguments, stdin=stdin, check=check, timeout=90)
-
-    def get(self, *arguments: str) -> Any:
-        return json.loads(self.kubectl("get", *arguments, "-o", "json"))
-
-    def available(self, name: str, replicas: int) -> bool:
-        return self.get("deployment", name)["status"].get("availableReplicas", 0) == replicas
-
-
 @pytest.fixture(scope="module")
 def composed(tmp_path_factory: pytest.TempPathFactory, busybox_image: str) -> Iterator[Composed]:
-    folder = tmp_path_factory.mktemp("composed") / "clone"
-    clone(folder, ROOT / ".pytest_cache" / "wheels")
-    with private_engine() as engine, pytest.MonkeyPatch.context() as patch:
-        engine.copy_images(BASE, busybox_image)
-        patch.setenv("DOCKER_HOST", engine.host)
-        made = Composed(folder, engine)
-        made.first_up = run("sh", "-c", '"$@" up --detach 2>&1', "-", *made.compose_command, folder=folder, timeout=900)
-        yield made
+    with compose_stack(tmp_path_factory.mktemp("composed"), busybox_image) as stack:
+        yield stack
 
 
 @pytest.fixture(autouse=True)
