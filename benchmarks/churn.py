@@ -24,8 +24,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from benchmarks import features
-from minik8s.cluster.processes import pidfile
 from minik8s.cluster.processes.health import memory
+from minik8s.cluster.state import pidfile
 from minik8s.testing import Cluster
 
 #: Fixed even on a fast machine, since the size of time-limited caches depends on the rate.

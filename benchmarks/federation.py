@@ -25,9 +25,9 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from minik8s.apimachinery import meta  # noqa: E402
-from minik8s.cluster.home import Home  # noqa: E402
-from minik8s.cluster.processes import pidfile  # noqa: E402
 from minik8s.cluster.processes.health import memory  # noqa: E402
+from minik8s.cluster.state import pidfile  # noqa: E402
+from minik8s.cluster.state.home import Home  # noqa: E402
 from minik8s.kubeclient import Client, Config  # noqa: E402
 
 CLUSTERS = ("default", "east", "west")

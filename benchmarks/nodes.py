@@ -24,7 +24,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.state import pidfile
 from minik8s.componentbase.linux import netns
 from minik8s.kubeclient import Client, Config
 from minik8s.testing import Cluster

@@ -22,9 +22,9 @@ import orjson
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster.processes import pidfile
 from minik8s.cluster.processes.health import memory
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.spec import Spec
 from minik8s.etcd_raft.client import EtcdClient, op_put
 from minik8s.kubeclient import Client, Config, TransportError
 from minik8s.testing import Cluster

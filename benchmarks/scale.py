@@ -28,9 +28,9 @@ import uvloop
 from prometheus_client.parser import text_string_to_metric_families
 
 from benchmarks import scale_kills
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.processes import pidfile
 from minik8s.cluster.processes.health import memory
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import pidfile
 from minik8s.kubeclient import Client, Config
 from minik8s.scenario import ScenarioError, report
 from minik8s.scenario.engine import Run

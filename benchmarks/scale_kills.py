@@ -12,7 +12,7 @@ from functools import partial
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.state import pidfile
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.scenario.calls import retried
 from minik8s.scenario.engine import Run

@@ -26,11 +26,11 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from minik8s.cluster.home import Home  # noqa: E402
-from minik8s.cluster.lifecycle.readiness import is_ready  # noqa: E402
-from minik8s.cluster.processes import pidfile  # noqa: E402
+from minik8s.cluster.operations.readiness import is_ready  # noqa: E402
 from minik8s.cluster.processes.health import memory  # noqa: E402
-from minik8s.cluster.spec import Spec  # noqa: E402
+from minik8s.cluster.state import pidfile  # noqa: E402
+from minik8s.cluster.state.home import Home  # noqa: E402
+from minik8s.cluster.state.spec import Spec  # noqa: E402
 from minik8s.kubeclient import ApiError, Client, Config, TransportError  # noqa: E402
 
 IDLE_SECONDS = 20

@@ -22,7 +22,7 @@ def _use_utf8() -> None:
 
 def _explain(error: Exception) -> str:
     """Return the message for a failure that a file or a full disk explains, or an empty string for a bug."""
-    from minik8s.cluster import disk
+    from minik8s.cluster.state import disk
     from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
 
     if isinstance(error, MalformedConfig):

@@ -55,7 +55,8 @@ def shuffled(items, seed, unit_of):
 
 
 def _pause_components(home, random, stopped):
-    from minik8s.cluster import ClusterError, faults
+    from minik8s.cluster import ClusterError
+    from minik8s.cluster.operations import faults
 
     while not stopped.wait(random.uniform(*BETWEEN_PAUSES)):
         component = random.choice(sorted(faults.components(home)))

@@ -10,12 +10,13 @@ from typing import Any
 from minik8s.cli.local.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
-from minik8s.cluster import ClusterError, faults
-from minik8s.cluster.networking.gateway import full_plan
-from minik8s.cluster.parts import Process
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking.gateway import full_plan
+from minik8s.cluster.operations import faults
+from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
 from minik8s.cluster.processes.health import HealthClient, memory
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 

@@ -16,7 +16,7 @@ import time
 from collections.abc import Sequence
 
 from minik8s.cli.local import temporary as foreground
-from minik8s.cluster import apifaults
+from minik8s.cluster.operations import apifaults
 
 
 def main(argv: Sequence[str]) -> int:

@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import _faultflags
-from minik8s.cluster import ClusterError, disk, home
+from minik8s.cluster import ClusterError
+from minik8s.cluster.state import disk, home
 from minik8s.componentbase.host import statefile, system
 
 if TYPE_CHECKING:

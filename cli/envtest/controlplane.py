@@ -14,10 +14,11 @@ from collections.abc import Iterable, Sequence
 
 from minik8s.cli.local import temporary as foreground
 from minik8s.cli.local.lifecycle import interrupt
-from minik8s.cluster import ClusterError, temporary
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.lifecycle.up import UpOptions
-from minik8s.cluster.plan import plan
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import temporary
+from minik8s.cluster.operations.up import UpOptions
+from minik8s.cluster.planning.plan import plan
+from minik8s.cluster.progress import Progress
 
 _APISERVER = [sys.executable, "-P", "-m", "minik8s.apiserver"]
 #: Prefixes of flags. These describe the frontend's listener and clients, and are not for the cluster's own server.

@@ -8,11 +8,14 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.federation._crds import DEFINITIONS
 from minik8s.cli.local.lookup import home_of
 from minik8s.cli.util.errors import CliError
-from minik8s.cluster import ClusterError, credentials, disk, federation
-from minik8s.cluster.home import Home
-from minik8s.cluster.networking.gateway import full_plan
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import credentials
+from minik8s.cluster.host.networking.gateway import full_plan
+from minik8s.cluster.planning import federation
 from minik8s.cluster.processes import control
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state import disk
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.host import statefile
 from minik8s.kubeclient.federation import (

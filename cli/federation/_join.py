@@ -17,7 +17,7 @@ from minik8s.cli.federation import _access, _adopt, _bindings, _install, _local
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent, one_name
-from minik8s.cluster.home import Home, clusters
+from minik8s.cluster.state.home import Home, clusters
 from minik8s.componentbase.auth.kubeconfig import Config, NoKubeconfig
 from minik8s.kubeclient.federation import (
     API_VERSION,

@@ -8,9 +8,9 @@ import time
 from minik8s.cli.federation import _install
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.cluster import disk
-from minik8s.cluster.federation import MARKER
-from minik8s.cluster.home import Home
+from minik8s.cluster.planning.federation import MARKER
+from minik8s.cluster.state import disk
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.host import statefile
 from minik8s.kubeclient.federation import account_name, cluster_id, members

@@ -10,11 +10,11 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lifecycle import parser_of
-from minik8s.cluster import ClusterError, selection
-from minik8s.cluster.home import Home
-from minik8s.cluster.networking import network, rootless
-from minik8s.cluster.processes import pidfile
-from minik8s.cluster.spec import MACHINE_VARIABLES, MOUNT_NAMESPACES, Spec
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import network, rootless
+from minik8s.cluster.state import pidfile, selection
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import MACHINE_VARIABLES, MOUNT_NAMESPACES, Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import syscalls
 

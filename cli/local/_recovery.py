@@ -9,9 +9,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local.lifecycle import Parser, interrupt, parser_of, report
-from minik8s.cluster import ClusterError, selection
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster import ClusterError
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import (
@@ -77,7 +78,7 @@ def _existing(options: NameOptions) -> Home:
 
 
 def _save(options: BackupSaveOptions) -> None:
-    from minik8s.cluster.lifecycle import backup
+    from minik8s.cluster.operations import backup
 
     home = _existing(options)
     backup.save(home, options.file.absolute(), Progress())
@@ -86,7 +87,7 @@ def _save(options: BackupSaveOptions) -> None:
 
 
 def _restore(options: BackupRestoreOptions) -> None:
-    from minik8s.cluster.lifecycle import backup
+    from minik8s.cluster.operations import backup
 
     if not options.file.is_file():
         raise ClusterError(f"{options.file}: there is no such file")
@@ -96,7 +97,7 @@ def _restore(options: BackupRestoreOptions) -> None:
 
 
 def _check(options: NameOptions) -> None:
-    from minik8s.cluster.lifecycle import repair
+    from minik8s.cluster.operations import repair
 
     home = _existing(options)
     if problems := repair.problems(home, repair.examine(home, repair.local_spec(home))):
@@ -105,7 +106,7 @@ def _check(options: NameOptions) -> None:
 
 
 def _repair(options: StoreRepairOptions) -> None:
-    from minik8s.cluster.lifecycle import repair
+    from minik8s.cluster.operations import repair
 
     home = _existing(options)
     repaired = repair.repair(home, Progress(), options.source)
@@ -113,7 +114,7 @@ def _repair(options: StoreRepairOptions) -> None:
 
 
 def _delete(options: StoreDeleteOptions) -> None:
-    from minik8s.cluster.lifecycle import repair
+    from minik8s.cluster.operations import repair
 
     repair.delete(_existing(options), options.keys, Progress())
     print(*(f"{key} deleted" for key in options.keys), sep="\n")

@@ -1,8 +1,9 @@
 """Finds the components of a local cluster that do not run, which the API shows late or not at all."""
 
 from minik8s.cli.local.lookup import home_of
-from minik8s.cluster import ClusterError, disk, faults
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import faults
+from minik8s.cluster.state import disk, pidfile
 from minik8s.componentbase.auth.kubeconfig import Config
 
 
@@ -28,7 +29,7 @@ def components(config: Config) -> dict[str, str]:
 
 def readiness(config: Config, name: str) -> tuple[str, list[str]]:
     """Return the state of a component that runs, ``running`` or ``not ready: WHY``, and the cluster's own problems."""
-    from minik8s.cluster.lifecycle.status import status_of
+    from minik8s.cluster.operations.status import status_of
 
     home = home_of(config)
     assert home, "only a local cluster has components"

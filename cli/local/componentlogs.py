@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, BinaryIO
 from minik8s.cli.local.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, with_timeout
-from minik8s.cluster import ClusterError, faults
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import faults
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from minik8s.cli.local.lifecycle import Parser
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
-from minik8s.cluster.networking import firewall, network, rootless
-from minik8s.cluster.spec import RUNTIMES, Spec
+from minik8s.cluster.host.networking import firewall, network, rootless
+from minik8s.cluster.state.spec import RUNTIMES, Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
 

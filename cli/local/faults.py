@@ -1,4 +1,4 @@
-"""The arguments and output of ``mk8s kill``, ``pause``, ``resume`` and ``partition`` (:mod:`cluster.faults`)."""
+"""The arguments and output of ``mk8s kill``, ``pause``, ``resume`` and ``partition`` (:mod:`operations.faults`)."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.local import sudo
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cluster import ClusterError, faults, selection
-from minik8s.cluster.home import Home
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import faults
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import FaultOptions, PartitionOptions

@@ -10,12 +10,13 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import ImageBuildOptions, ImageLoadOptions, ImageOptions
     from minik8s.cli.options.shared import ClusterNameFlags
     from minik8s.cli.util.session import Session
-    from minik8s.cluster.home import Home
+    from minik8s.cluster.state.home import Home
 
 
 def _home(options: ClusterNameFlags) -> Home:
-    from minik8s.cluster import ClusterError, selection
-    from minik8s.cluster.home import Home
+    from minik8s.cluster import ClusterError
+    from minik8s.cluster.state import selection
+    from minik8s.cluster.state.home import Home
 
     try:
         return Home(selection.cluster(options.name or options.cluster_name or None))
@@ -25,7 +26,7 @@ def _home(options: ClusterNameFlags) -> Home:
 
 async def load(session: Session, options: ImageLoadOptions) -> int:
     from minik8s.cluster import ClusterError
-    from minik8s.cluster.lifecycle import images
+    from minik8s.cluster.operations import images
 
     if not options.words:
         raise UsageError("an archive, a docker or podman image name, or - for standard input is required")
@@ -64,7 +65,7 @@ async def others(session: Session, options: ImageOptions) -> int:
 
 def _run(options: ClusterNameFlags, *arguments: str) -> int:
     from minik8s.cluster import ClusterError
-    from minik8s.cluster.lifecycle import images
+    from minik8s.cluster.operations import images
 
     try:
         return images.run(_home(options), *arguments)

@@ -11,14 +11,15 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import joined_node
 from minik8s.cli.local.lifecycle import parser_of, seconds
-from minik8s.cluster import ClusterError, selection
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.spec import Spec
+from minik8s.cluster import ClusterError
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
-    from minik8s.cluster.spec import Settings
+    from minik8s.cluster.state.spec import Settings
 
 _TOKEN_TTL = 24 * 3600.0
 _CONTROL_PLANE_TOKEN_TTL = 2 * 3600.0
@@ -76,7 +77,7 @@ def join(argv: list[str]) -> int:
 def _join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
     from minik8s.cluster.host import boot
-    from minik8s.cluster.machines import joining
+    from minik8s.cluster.operations import joining
 
     home = Home(options.name)
     progress = Progress()
@@ -129,10 +130,10 @@ def _create(options: TokenCreateOptions) -> None:
     """Create a token, after reconfiguring the cluster for the machines that may join with it."""
     from cryptography import x509
 
-    from minik8s.cluster import credentials
-    from minik8s.cluster.lifecycle import membership
+    from minik8s.cluster.certs import credentials
+    from minik8s.cluster.host.networking.gateway import full_plan
     from minik8s.cluster.machines import discovery, store, tokens, uploadcerts, wireguard
-    from minik8s.cluster.networking.gateway import full_plan
+    from minik8s.cluster.operations import membership
 
     home = Home(selection.cluster(options.name))
     spec = membership.running(home)
@@ -151,7 +152,7 @@ def _create(options: TokenCreateOptions) -> None:
         wireguard.public_key(home)  # create the key before the host agent needs it
         settings["wireguard"] = True
     if any(spec.settings.get(name) != value for name, value in settings.items()):
-        from minik8s.cluster.lifecycle.up import UpOptions, up
+        from minik8s.cluster.operations.up import UpOptions, up
 
         spec = up(UpOptions(home.name, settings=settings), Progress(quiet=True)).spec
 
@@ -176,8 +177,8 @@ def list_(argv: list[str]) -> int:
 
 def _list(options: NameOptions) -> None:
     from minik8s.cli.local.lifecycle import print_columns
-    from minik8s.cluster.lifecycle import membership
     from minik8s.cluster.machines import tokens
+    from minik8s.cluster.operations import membership
 
     home = Home(selection.cluster(options.name))
     membership.running(home)
@@ -192,8 +193,8 @@ def delete(argv: list[str]) -> int:
 
 
 def _delete(options: TokenDeleteOptions) -> None:
-    from minik8s.cluster.lifecycle import membership
     from minik8s.cluster.machines import tokens
+    from minik8s.cluster.operations import membership
 
     home = Home(selection.cluster(options.name))
     identity = options.token.partition(".")[0]

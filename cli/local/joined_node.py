@@ -9,10 +9,11 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import up_config
-from minik8s.cluster import ClusterError, origin
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.spec import Spec
+from minik8s.cluster import ClusterError
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import origin
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import UpFlags
@@ -28,7 +29,7 @@ def has_joined(home: Home) -> bool:
 
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
     """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
-    from minik8s.cluster.machines import joining
+    from minik8s.cluster.operations import joining
 
     joining.start(home, Spec.load(home), progress, timeout)
     if boot:
@@ -58,7 +59,7 @@ def leave(home: Home) -> bool:
     import asyncio
 
     from minik8s.cli.root import run
-    from minik8s.cluster.machines import joining
+    from minik8s.cluster.operations import joining
 
     [node] = Spec.load(home).node_names
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", "--timeout=60s"]

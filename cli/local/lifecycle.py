@@ -10,15 +10,16 @@ import time
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from minik8s.cli.local import hollow, sudo
-from minik8s.cluster import ClusterError, selection
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster import ClusterError
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import ClusterFlags, DownOptions, StatusOptions, UpFlags
-    from minik8s.cluster.lifecycle.status import Status
-    from minik8s.cluster.lifecycle.up import Result, UpOptions
-    from minik8s.cluster.spec import Settings
+    from minik8s.cluster.operations.status import Status
+    from minik8s.cluster.operations.up import Result, UpOptions
+    from minik8s.cluster.state.spec import Settings
 
 
 class Parser(argparse.ArgumentParser):
@@ -78,7 +79,7 @@ def up(argv: list[str]) -> int:
 
 def report(error: Exception) -> int:
     """Print a failure without a traceback and return the exit code. With ``MK8S_DEBUG`` set, raise it instead."""
-    from minik8s.cluster import disk
+    from minik8s.cluster.state import disk
     from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
     from minik8s.kubeclient import ApiError, TransportError
 
@@ -177,9 +178,9 @@ def _parse_etcd(text: str) -> int | str:
 
 
 def up_options(options: ClusterFlags) -> UpOptions:
-    """Convert the flags of ``up`` or ``with`` to the options of :func:`cluster.lifecycle.up.up`."""
+    """Convert the flags of ``up`` or ``with`` to the options of :func:`cluster.operations.up.up`."""
     from minik8s.cli.local import up_config
-    from minik8s.cluster.lifecycle.up import UpOptions
+    from minik8s.cluster.operations.up import UpOptions
 
     etcd = options.etcd
     settings: Settings = {}
@@ -238,7 +239,7 @@ def _up(options: UpFlags) -> int:
 
 
 def _is_hub(home: Home) -> bool:
-    from minik8s.cluster.federation import MARKER
+    from minik8s.cluster.planning.federation import MARKER
 
     return os.path.exists(home.path / MARKER)
 
@@ -299,7 +300,7 @@ def _name_flag(name: str) -> str:
 
 
 def _print_next_steps(result: Result, *, merged: bool) -> None:
-    from minik8s.cluster.networking.gateway import ingress_url
+    from minik8s.cluster.host.networking.gateway import ingress_url
 
     name = _name_flag(result.home.name)
     print()
@@ -334,7 +335,7 @@ def down(argv: list[str]) -> int:
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cli.local import joined_node, up_config
-    from minik8s.cluster.lifecycle.down import down as take_down
+    from minik8s.cluster.operations.down import down as take_down
 
     try:
         named = options.name
@@ -397,7 +398,7 @@ def status(argv: list[str]) -> int:
     )
     parser.add_argument("-o", "--output", choices=("json",), help="machine-readable output format")
     options: StatusOptions = parser.parse_args(argv)
-    from minik8s.cluster.lifecycle.status import status as collect
+    from minik8s.cluster.operations.status import status as collect
 
     try:
         name = selection.cluster(options.name)

@@ -4,7 +4,7 @@ import contextlib
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home, clusters
+from minik8s.cluster.state.home import Home, clusters
 from minik8s.componentbase.auth.kubeconfig import Config
 
 

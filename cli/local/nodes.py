@@ -8,10 +8,11 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local.lifecycle import parser_of
-from minik8s.cluster import ClusterError, selection
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import membership
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import membership
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import NameOptions, NodeRemoveOptions
@@ -42,7 +43,7 @@ def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOpti
 
 
 def _add(home: Home, options: NameOptions) -> int:
-    from minik8s.cluster.lifecycle.up import UpOptions, up
+    from minik8s.cluster.operations.up import UpOptions, up
 
     before = membership.running(home).node_names
     result = up(UpOptions(home.name, nodes=len(before) + 1), Progress())

@@ -4,7 +4,7 @@ import asyncio
 import enum
 import time
 
-from minik8s.cluster.lifecycle.deadline import Deadline
+from minik8s.cluster.deadline import Deadline
 from minik8s.componentbase.net.httprequest import encode_head
 
 #: A forwarder accepts connections before it has a backend. A port that only ever accepts them is taken for a server of

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import workloads
 from minik8s.cli.local.portprobe import Outcome, wait_for_port
-from minik8s.cluster.lifecycle.deadline import Deadline
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.deadline import Deadline
+from minik8s.cluster.progress import Progress
 
 if TYPE_CHECKING:
-    from minik8s.cluster.lifecycle.up import Result
+    from minik8s.cluster.operations.up import Result
     from minik8s.kubeclient import Client
 
 #: An address may never be assigned: the responsible controller may not be installed.

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.progress import Progress
 from minik8s.scenario import ScenarioError, loader, report
 from minik8s.scenario.engine import Run
 from minik8s.scenario.results import StepResult, percentile

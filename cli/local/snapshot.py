@@ -7,11 +7,11 @@ import time
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lifecycle import parser_of
-from minik8s.cluster import ClusterError, selection
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import failure
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import failure, selection
+from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import SnapshotRestoreOptions
@@ -58,7 +58,7 @@ def _run(verb: str, description: str, argv: list[str]) -> int:
 
 
 def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
-    from minik8s.cluster.lifecycle import repair, snapshots
+    from minik8s.cluster.operations import repair, snapshots
 
     if verb == "ls":
         for name in snapshots.names(home):
@@ -79,7 +79,7 @@ def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
 
 
 def _save(home: Home, name: str) -> int:
-    from minik8s.cluster.lifecycle import repair, snapshots
+    from minik8s.cluster.operations import repair, snapshots
 
     snapshots.file(home, name)  # validates the name
     if not control.supervisor_alive(home):

@@ -11,8 +11,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.cluster import home as homes
-from minik8s.cluster.home import Home
+from minik8s.cluster.state import home as homes
+from minik8s.cluster.state.home import Home
 
 _SHELLS = {"sh", "bash", "dash", "zsh", "fish", "su"}
 _SUPERVISORS = (b"minik8s.cluster.supervisor", b"minik8s.cluster.machines.supervisor")

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.local import _faultflags
 from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, up_options
-from minik8s.cluster import temporary
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.operations import temporary
+from minik8s.cluster.progress import Progress
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import WithFlags
@@ -68,7 +68,7 @@ def main(argv: list[str]) -> int:
 def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> int:
     """Start the cluster, run the command, and remove the cluster. ``flags`` are the arguments before ``--``."""
     from minik8s.cli.local import up_config
-    from minik8s.cluster.lifecycle.up import Result
+    from minik8s.cluster.operations.up import Result
 
     start = up_config.read(options)
     progress = Progress(sys.stderr)
@@ -95,7 +95,7 @@ def _run_with_faults(
     cluster: temporary.Temporary, seed: int, options: WithFlags, command: list[str], flags: list[str]
 ) -> int:
     """Run the command under random faults, and print what struck. If it fails, also print how to repeat the run."""
-    from minik8s.cluster import apifaults
+    from minik8s.cluster.operations import apifaults
     from minik8s.kubeclient.wire import TransportError
 
     client = apifaults.FaultClient(cluster.home)

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from minik8s.cluster import selection
+from minik8s.cluster.state import selection
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import ClusterFlags
-    from minik8s.cluster.home import Home
-    from minik8s.cluster.lifecycle.progress import Progress
-    from minik8s.cluster.lifecycle.up import Result, UpOptions
+    from minik8s.cluster.operations.up import Result, UpOptions
+    from minik8s.cluster.progress import Progress
+    from minik8s.cluster.state.home import Home
 
 
 def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
@@ -20,7 +20,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     The config file's cluster name and manifests are merged into ``options``. Raises ClusterError if the file or a
     flag is invalid.
     """
-    from minik8s.cluster.lifecycle.up import up
+    from minik8s.cluster.operations.up import up
 
     if options.boot:
         from minik8s.cluster.host import boot
@@ -28,7 +28,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         boot.possible()
     start = up
     if options.config is not None:
-        from minik8s.cluster.config.launcher import ClusterConfigFile
+        from minik8s.cluster.operations.launcher import ClusterConfigFile
 
         configured = ClusterConfigFile(options.config, upstream(options))
         if options.name is None and configured.name:
@@ -54,7 +54,7 @@ def upstream(options: ClusterFlags) -> dict[str, str]:
     """Return the binaries that ``--upstream`` names, by component. Raises ClusterError."""
     if not (arguments := getattr(options, "upstream", None)):
         return {}
-    from minik8s.cluster.config.upstreamflag import parse
+    from minik8s.cluster.planning.config.upstreamflag import parse
 
     return parse(arguments)
 

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cli.local.lifecycle import interrupt, parser_of, seconds, update_hub
-from minik8s.cluster import ClusterError, selection
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster import ClusterError
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import UpgradeOptions
@@ -33,7 +34,7 @@ def main(argv: list[str]) -> int:
     )
     options: UpgradeOptions = parser.parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)
-    from minik8s.cluster.lifecycle.upgrade import upgrade
+    from minik8s.cluster.operations.upgrade import upgrade
 
     try:
         name = selection.cluster(options.name)

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
-from minik8s.cluster.lifecycle.deadline import Deadline
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.deadline import Deadline
+from minik8s.cluster.progress import Progress
 from minik8s.componentbase.world import current_world
 from minik8s.diagnosis import containers, diagnose
 from minik8s.diagnosis import pods as pod_rules

@@ -57,7 +57,8 @@ def kubeconfig_path(options: GlobalOptions) -> str | None:
         return options.kubeconfig
     if os.environ.get("KUBECONFIG") and not options.cluster_name:
         return None
-    from minik8s.cluster import ClusterError, origin, selection
+    from minik8s.cluster import ClusterError
+    from minik8s.cluster.state import origin, selection
 
     home = os.environ.get("MK8S_HOME") or os.path.expanduser("~/.mk8s")
     try:

@@ -29,12 +29,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.cluster import credentials
-from minik8s.cluster.home import Home, short_path
-from minik8s.cluster.parts import REST, Process
-from minik8s.cluster.processes import guard, loadedcode, logrotate, pidfile, zygote
+from minik8s.cluster.certs import credentials
+from minik8s.cluster.planning.parts import REST, Process
+from minik8s.cluster.processes import guard, loadedcode, logrotate, zygote
 from minik8s.cluster.processes.handle import Handle
 from minik8s.cluster.processes.ondemand import OnDemandStarter
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home, short_path
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.host import system
 

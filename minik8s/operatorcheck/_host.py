@@ -13,9 +13,9 @@ from urllib.parse import urlsplit
 import orjson
 
 from minik8s.apimachinery import meta
-from minik8s.cluster.home import write
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes import control
+from minik8s.cluster.state.home import write
 from minik8s.componentbase.net import httpstream, socketerror
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref, Version

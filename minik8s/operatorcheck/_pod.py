@@ -11,10 +11,10 @@ import time
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import images
+from minik8s.cluster.operations import images
 from minik8s.cluster.processes import control
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import ApiError
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref

@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.state import pidfile
 from minik8s.componentbase.host import system
 from minik8s.operatorcheck._sandbox import Sandbox
 

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.home import Home
-from minik8s.cluster.parts import Request
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.planning.parts import Request
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httpstream import Connection, HttpError, Location, StreamedResponse
 from minik8s.operatorcheck._calls import Call, Reply

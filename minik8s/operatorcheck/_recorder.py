@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import snapshots
+from minik8s.cluster.operations import snapshots
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.net import httpstream
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref, Version

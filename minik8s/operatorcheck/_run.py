@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from minik8s.apimachinery import meta
-from minik8s.cluster.home import Home
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, Client, discovery
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._baseline import Names

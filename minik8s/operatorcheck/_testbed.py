@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import NamedTuple, TypeVar
 
-from minik8s.cluster import ClusterError, temporary
-from minik8s.cluster.lifecycle import snapshots
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.lifecycle.up import UpOptions
-from minik8s.cluster.parts import Request
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import snapshots, temporary
+from minik8s.cluster.operations.up import UpOptions
+from minik8s.cluster.planning.parts import Request
+from minik8s.cluster.progress import Progress
 from minik8s.kubeclient import Client, Config
 from minik8s.operatorcheck import CheckError, _pod
 from minik8s.operatorcheck._checkpoint import Checkpoint

@@ -18,7 +18,7 @@ from typing import Protocol
 import uvloop
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.progress import Progress
 from minik8s.componentbase.formats.printable import printable
 from minik8s.componentbase.formats.reader import ReadError
 from minik8s.componentbase.host import system

@@ -15,9 +15,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
-from minik8s.cluster.home import Home, write
-from minik8s.cluster.lifecycle.snapshots import Snapshot
+from minik8s.cluster.operations.snapshots import Snapshot
 from minik8s.cluster.processes import control
+from minik8s.cluster.state.home import Home, write
 from minik8s.kubeclient import Client
 from minik8s.operatorcheck._baseline import Baseline, Names
 from minik8s.operatorcheck._checkpoint import Checkpoint

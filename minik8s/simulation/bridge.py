@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 from minik8s.componentbase.host import system
 from minik8s.simulation.errors import Violation
 from minik8s.simulation.simulation import Simulation

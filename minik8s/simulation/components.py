@@ -20,8 +20,8 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.apiserver import component as apiserver
 from minik8s.apiserver.options import Options as ApiServerOptions
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.plan import flags_of
-from minik8s.cluster.spec import CLUSTER_DOMAIN, DNS_SERVICE_IP, SERVICE_CIDR
+from minik8s.cluster.planning.plan import flags_of
+from minik8s.cluster.state.spec import CLUSTER_DOMAIN, DNS_SERVICE_IP, SERVICE_CIDR
 from minik8s.controllers import component as controllers
 from minik8s.controllers import options as controller_options
 from minik8s.etcd_raft import __main__ as etcd

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Protocol
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase import clock
 
 

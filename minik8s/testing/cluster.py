@@ -17,14 +17,14 @@ from typing import Any, NamedTuple, TypeAlias
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
-from minik8s.cluster import ClusterError, temporary
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import membership, snapshots
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.lifecycle.status import Status, collect
-from minik8s.cluster.lifecycle.up import UpOptions
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import membership, snapshots, temporary
+from minik8s.cluster.operations.status import Status, collect
+from minik8s.cluster.operations.up import UpOptions
 from minik8s.cluster.processes.control import environment
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import system
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError, Client, Config
@@ -266,7 +266,7 @@ class Cluster:
         (default: localhost).
         """
         from minik8s.cluster.certs.certificates import Pki
-        from minik8s.cluster.parts import Request
+        from minik8s.cluster.planning.parts import Request
 
         names = names or ("localhost", "127.0.0.1")
         assert self._kept
@@ -350,7 +350,7 @@ class Cluster:
     def restore(self, snapshot: snapshots.Snapshot) -> int:
         """Restore all API objects to a snapshot and return how many changed. Components catch up shortly afterwards.
 
-        See :mod:`minik8s.cluster.lifecycle.snapshots` for what is not restored.
+        See :mod:`minik8s.cluster.operations.snapshots` for what is not restored.
         """
         return self._background.run(snapshots.restore(self._store, snapshot))
 
@@ -374,7 +374,7 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
         if names_no_nodes and not system.LINUX:
             options.hollow_nodes = 1
         return temporary.start(options, Progress(quiet=True)), []
-    from minik8s.cluster.config.launcher import ClusterConfigFile
+    from minik8s.cluster.operations.launcher import ClusterConfigFile
 
     configured = ClusterConfigFile(config)
     for note in configured._notes:

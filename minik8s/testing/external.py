@@ -6,7 +6,7 @@ from pathlib import Path
 import orjson
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import write
+from minik8s.cluster.state.home import write
 from minik8s.componentbase.auth.kubeconfig import merged
 
 

@@ -5,7 +5,8 @@ import shlex
 import threading
 from random import Random
 
-from minik8s.cluster import ClusterError, apifaults, faults
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import apifaults, faults
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.wire import TransportError
 from minik8s.testing.cluster import Cluster

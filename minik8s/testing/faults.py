@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from minik8s.cluster.apifaults import FaultClient, InjectedFault
+from minik8s.cluster.operations.apifaults import FaultClient, InjectedFault
 from minik8s.kubeclient import ApiError
 from minik8s.operatorcheck.crashpoints import CrashPoint, ExploredCluster, Explorer
 from minik8s.testing.background import BackgroundLoop

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Protocol
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster.temporary import Temporary
+from minik8s.cluster.operations.temporary import Temporary
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError
 from minik8s.testing.objects import format_event
@@ -66,7 +66,7 @@ class FailureReporter:
     def _limitations(self) -> str:
         """Return the host warnings that ``mk8s up`` would print. The plugin starts clusters without printing them."""
         from minik8s.cluster.host import hostchecks
-        from minik8s.cluster.networking import network
+        from minik8s.cluster.host.networking import network
 
         if self._cluster.own is None:
             return ""

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.cli.local import portprobe
 from minik8s.cli.local.portprobe import Outcome
-from minik8s.cluster.lifecycle.deadline import Deadline
+from minik8s.cluster.deadline import Deadline
 
 
 @pytest.mark.parametrize(("silent_connections", "expected"), [(2, Outcome.REPLIED), (1000, Outcome.CLOSED)])

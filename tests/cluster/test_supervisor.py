@@ -14,9 +14,10 @@ from typing import Any
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle.upgrade import kill_supervisor
-from minik8s.cluster.processes import control, pidfile
+from minik8s.cluster.operations.upgrade import kill_supervisor
+from minik8s.cluster.processes import control
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
 from tests.ports import free_port
 from tests.waiting import eventually, stretched
 

@@ -13,9 +13,9 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent.parent)]
 
-from minik8s.cluster.home import Home  # noqa: E402
-from minik8s.cluster.parts import Process  # noqa: E402
+from minik8s.cluster.planning.parts import Process  # noqa: E402
 from minik8s.cluster.processes import zygote  # noqa: E402
+from minik8s.cluster.state.home import Home  # noqa: E402
 from minik8s.cluster.supervisor import Supervisor  # noqa: E402
 
 # Toy processes have no modules worth preloading.

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from minik8s.cluster import faults
+from minik8s.cluster.operations import faults
 from tests.e2e.running import LAUNCHER
 from tests.waiting import holds
 

@@ -11,7 +11,7 @@ from minik8s.checkout import ROOT, source_path
 from minik8s.cli.resource import manifests
 from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
-from minik8s.cluster.config import loader
+from minik8s.cluster.planning.config import loader
 from tests.docs import reference
 from tests.test_week import week_modules
 

@@ -7,9 +7,10 @@ import subprocess
 from typing import NamedTuple
 
 from minik8s.cli.__main__ import main
-from minik8s.cluster.home import Home
-from minik8s.cluster.processes import control, pidfile
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.processes import control
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from tests.disks import ScratchDisk
 from tests.e2e.running import LAUNCHER
 from tests.waiting import eventually, stretched

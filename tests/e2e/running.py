@@ -9,9 +9,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster.home import Home
-from minik8s.cluster.processes import pidfile
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 from tests import waiting
 from tests.kubectls import kubectl_of

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.lifecycle.stopped import KEY, flip_a_bit
+from tests.cluster.operations.stopped import KEY, flip_a_bit
 from tests.e2e.notes import CLAIM, POD, note
 from tests.e2e.running import Running, eventually
 

@@ -2,8 +2,9 @@
 
 import pytest
 
-from minik8s.cluster import ClusterError, faults
-from minik8s.cluster.home import Home
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import faults
+from minik8s.cluster.state.home import Home
 from tests.e2e.running import Running, eventually
 from tests.e2e.test_rootless import prefix  # noqa: F401
 

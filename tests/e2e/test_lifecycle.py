@@ -70,7 +70,7 @@ def _owner(bridge: str) -> str:
 
 
 def bridge_of(cluster: Running) -> str:
-    from minik8s.cluster.spec import Spec
+    from minik8s.cluster.state.spec import Spec
 
     return Spec.load(cluster.home).bridge
 

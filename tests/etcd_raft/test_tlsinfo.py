@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 from minik8s.etcd_raft.tlsinfo import TLS, client_context, server_context
 from tests.waiting import stretched
 

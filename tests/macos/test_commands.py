@@ -9,8 +9,8 @@ import subprocess
 import httpx
 import pytest
 
-from minik8s.cluster.home import Home
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host.system import NO_CONTAINERS
 from minik8s.kubelet.cri.shim import syscalls
 from tests.conftest import REPOSITORY

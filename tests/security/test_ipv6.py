@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from minik8s.cluster.networking import network
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.host.networking import network
+from minik8s.cluster.state.spec import Spec
 from tests.security.wires import FakeHost, advertise_router, can_connect, cluster, inside, run, sysctl
 from tests.waiting import eventually
 

@@ -1,6 +1,6 @@
 """A fake host for network tests: a network namespace that plays the host, and a neighbour on its network.
 
-``minik8s.cluster.networking.network`` runs in it unchanged, so a test may set any packet-filter policy or sysctl
+``minik8s.cluster.host.networking.network`` runs in it unchanged, so a test may set any packet-filter policy or sysctl
 without affecting other clusters.
 
     neighbour 198.18.0.2 ---- host 198.18.0.1 ---- the bridges of clusters
@@ -15,7 +15,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.spec import Spec
 
 _CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)

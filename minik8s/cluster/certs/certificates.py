@@ -18,8 +18,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles, validity
-from minik8s.cluster.home import write
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
+from minik8s.cluster.state.home import write
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import OWN_KUBECONFIG, Home, write
+from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
 from minik8s.componentbase.host import statefile
 
 if TYPE_CHECKING:

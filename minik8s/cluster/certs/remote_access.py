@@ -12,8 +12,8 @@ from pathlib import Path
 from minik8s.apimachinery import names as naming
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.options import outgoing_address
 
 

@@ -12,9 +12,9 @@ import sys
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
 from minik8s.cluster.host import scope
 from minik8s.cluster.processes import control
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import statefile
 
 #: Exists where systemd is the init system (sd_booted(3)).

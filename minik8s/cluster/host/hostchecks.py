@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import remedies
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.networking import firewall, network
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.host.networking import firewall, network
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import optional
 from minik8s.componentbase.linux import cgroups
 from minik8s.componentbase.linux.privileges import has_root, other_users, outer_user
@@ -132,7 +132,7 @@ def _iptables(host: Host) -> Finding | None:
 
 
 def _subordinate_ids(host: Host) -> Finding | None:
-    from minik8s.cluster.networking import rootless
+    from minik8s.cluster.host.networking import rootless
 
     if other_users():  # in the cluster's namespace, which has them
         return None

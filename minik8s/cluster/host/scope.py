@@ -15,8 +15,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from minik8s.cluster.home import Home
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.linux.privileges import outer_user
 
 #: Exists where systemd is the init system (sd_booted(3)).

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from minik8s.cluster.networking import network
+from minik8s.cluster.host.networking import network
 
 
 def route_to(address: str) -> dict[str, Any]:

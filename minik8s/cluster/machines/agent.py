@@ -18,10 +18,11 @@ from typing import Any
 from minik8s.apimachinery import podnetworks
 from minik8s.apimachinery.addresses import ipv4_network
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
-from minik8s.cluster.machines import joined, routing, wireguard
-from minik8s.cluster.networking import network
-from minik8s.cluster.spec import SERVICE_CIDR, JoinedSettings, Spec
+from minik8s.cluster.host.networking import network
+from minik8s.cluster.machines import routing, wireguard
+from minik8s.cluster.planning import joined
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import SERVICE_CIDR, JoinedSettings, Spec
 from minik8s.componentbase.flags import flag
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Logging, Serving
@@ -164,7 +165,7 @@ class JoinController:
 
 def local_names(spec: Spec) -> set[str]:
     """Return the names and addresses of this host and its API server, which no node's certificate may claim."""
-    from minik8s.cluster.plan import api_sans
+    from minik8s.cluster.planning.plan import api_sans
 
     links = json.loads(network.run(["ip", "-json", "-4", "addr", "show"]))
     addresses = set()

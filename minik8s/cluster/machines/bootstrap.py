@@ -11,11 +11,12 @@ from urllib.parse import urlsplit
 from minik8s.apimachinery import podnetworks
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
-from minik8s.cluster.machines import _iproute, csr, joined, store, uploadcerts, wireguard
+from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.machines import _iproute, csr, store, uploadcerts, wireguard
 from minik8s.cluster.machines.tokens import NETWORK
-from minik8s.cluster.networking import network, ports
-from minik8s.cluster.spec import SLOTS, JoinedSettings, Spec, others
+from minik8s.cluster.planning import joined
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import SLOTS, JoinedSettings, Spec, others
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client

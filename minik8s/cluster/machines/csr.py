@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import general_name, name_of
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 from minik8s.componentbase.host import statefile
 
 if TYPE_CHECKING:

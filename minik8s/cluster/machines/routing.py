@@ -19,15 +19,15 @@ from typing import Any
 from minik8s.apimachinery import podnetworks
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import edge, network
 from minik8s.cluster.machines import _iproute, tunnels, wireguard
-from minik8s.cluster.networking import edge, network
-from minik8s.cluster.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 _PROTOCOL = "97"
 _KUBELET_PROTOCOL = "98"
 _POD_BRIDGE = "cbr0"
-#: The rule that leads to a cluster's own chain (:mod:`cluster.networking.network`).
+#: The rule that leads to a cluster's own chain (:mod:`cluster.host.networking.network`).
 _CLUSTER_JUMP = re.compile(r"-A FORWARD -j MK8S-\d+")
 #: The chains that a kubelet leaves in a joined host's tables. The proxy removes its own.
 _LEFTOVER_CHAINS = (("nat", "MK8S-MASQ"), ("nat", "MK8S-HOSTPORTS"))

@@ -10,10 +10,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
-from minik8s.cluster.parts import STORE, Plan
-from minik8s.cluster.plan import flags_of
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.planning.parts import STORE, Plan
+from minik8s.cluster.planning.plan import flags_of
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client

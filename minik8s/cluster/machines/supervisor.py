@@ -6,11 +6,11 @@ Unlike :mod:`cluster.supervisor`, it never starts the ingress controller or the 
 import sys
 from collections.abc import Callable
 
-from minik8s.cluster.home import Home
-from minik8s.cluster.machines import joined
-from minik8s.cluster.parts import Process
+from minik8s.cluster.planning import joined
+from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes.ondemand import api_ready
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.supervisor import Supervisor
 
 MODULE = "minik8s.cluster.machines.supervisor"

@@ -18,10 +18,11 @@ import orjson
 from minik8s.apimachinery import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4
-from minik8s.cluster import ClusterError, disk
-from minik8s.cluster.home import Home
+from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import uploadcerts, wireguard
-from minik8s.cluster.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state import disk
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client

@@ -10,9 +10,9 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import _iproute
-from minik8s.cluster.networking import network
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.spec import Spec
 
 #: Not one of the standard VXLAN ports, which another program may use.
 PORT = 8482

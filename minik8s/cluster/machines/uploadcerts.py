@@ -13,7 +13,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import statefile
 
 NAME = "kubeadm-certs"

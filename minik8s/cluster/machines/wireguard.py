@@ -33,10 +33,10 @@ from urllib.parse import urlsplit
 
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
+from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import _iproute
-from minik8s.cluster.networking import network
-from minik8s.cluster.spec import JoinedSettings, Spec, WireGuardSettings
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import JoinedSettings, Spec, WireGuardSettings
 from minik8s.componentbase.host import statefile
 
 #: Node annotations: the host's public key, and its address for direct peers.

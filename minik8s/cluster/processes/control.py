@@ -14,10 +14,9 @@ import orjson
 
 import minik8s
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home, short_path
 from minik8s.cluster.host import scope
-from minik8s.cluster.lifecycle import failure
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.state import failure, pidfile
+from minik8s.cluster.state.home import Home, short_path
 
 #: Seconds to wait for a supervisor that is alive but silent. It can be generous: one that dies is noticed at once.
 TIMEOUT = 600.0

@@ -20,7 +20,7 @@ from pathlib import Path
 from types import TracebackType
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.parts import Process
+from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import zygote
 from minik8s.cluster.processes.listeners import ABOVE
 

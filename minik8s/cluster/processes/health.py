@@ -5,8 +5,8 @@ import ssl
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from minik8s.cluster.home import Home
-from minik8s.cluster.parts import Process
+from minik8s.cluster.planning.parts import Process
+from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import system
 
 _TIMEOUT = 3.0

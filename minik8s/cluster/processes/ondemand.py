@@ -13,11 +13,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
-from minik8s.cluster.networking import gateway
-from minik8s.cluster.parts import Process
-from minik8s.cluster.processes import pidfile
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.host.networking import gateway
+from minik8s.cluster.planning.parts import Process
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.backoff import Backoff
 
 if TYPE_CHECKING:

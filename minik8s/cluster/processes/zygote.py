@@ -24,7 +24,7 @@ from pathlib import Path
 
 import orjson
 
-from minik8s.cluster.parts import API, REST, STORE, Process
+from minik8s.cluster.planning.parts import API, REST, STORE, Process
 from minik8s.componentbase import lazyimport
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns

@@ -1,7 +1,7 @@
 """Released parts of :mod:`minik8s.cluster` that it no longer uses."""
 
-from minik8s.cluster.networking.ipv6 import host_address
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.host.networking.ipv6 import host_address
+from minik8s.cluster.state.spec import Spec
 
 #: A shell command that enables IPv6 in a node's namespace, and then reads :func:`node_lines`.
 INSIDE = (

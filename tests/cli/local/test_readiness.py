@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from minik8s.cli.local import readiness
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.lifecycle.up import Result
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.operations.up import Result
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]

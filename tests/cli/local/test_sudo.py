@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cli.local import lifecycle, sudo
-from minik8s.cluster.home import Home
+from minik8s.cluster.state.home import Home
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.cli.local import workloads
-from minik8s.cluster.lifecycle import deadline, progress
+from minik8s.cluster import deadline, progress
 
 META = {"name": "web", "namespace": "default", "uid": "1"}
 

@@ -17,7 +17,7 @@ from cryptography import x509
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import certificates
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 
 SERVER = Request("apiserver", "kube-apiserver", sans=("localhost", "127.0.0.1"), server=True)
 CLIENT = Request("admin", "kubernetes-admin", organizations=("system:masters",), client=True)

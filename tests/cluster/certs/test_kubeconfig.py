@@ -9,11 +9,11 @@ import yaml
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import _relocation
-from minik8s.cluster.lifecycle.down import down
-from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.parts import Request
+from minik8s.cluster.operations import _relocation
+from minik8s.cluster.operations.down import down
+from minik8s.cluster.planning.parts import Request
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import Config
 
 

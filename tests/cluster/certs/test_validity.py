@@ -10,7 +10,7 @@ from cryptography import x509
 from minik8s.cli.util import session
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import certificates, validity
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.kubeclient.wire import ConnectError
 from tests.cluster.certs.test_certificates import make

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
 from minik8s.cluster.host import boot
+from minik8s.cluster.state.home import Home
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ import threading
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.home import Home
 from minik8s.cluster.host import dockerhost
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.kubelet.cri import is_docker
 
 

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from minik8s.cluster.host import hostchecks, remedies
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import optional
 from tests.e2e.running import ROOT
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from minik8s.cluster.machines.routing import apply, for_first_host, for_joined_host, remove
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.spec import Spec
 from tests.cluster.machines.lan import Lan
 from tests.security.wires import inside, run
 

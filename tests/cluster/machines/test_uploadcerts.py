@@ -7,8 +7,8 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.home import Home
 from minik8s.cluster.machines import uploadcerts
+from minik8s.cluster.state.home import Home
 
 
 def test_uploaded_ca_keys_decrypt_only_with_the_certificate_key(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import wireguard
 from minik8s.cluster.machines.routing import for_first_host, for_joined_host
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.state.spec import Spec
 from tests.cluster.machines.test_routing import JOINED, NODES, node
 
 KEYS = [

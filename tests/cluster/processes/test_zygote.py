@@ -11,7 +11,7 @@ from minik8s.cluster.processes import zygote
 PROGRAM = """
 import sys
 import minik8s.cluster.supervisor
-from minik8s.cluster.parts import REST
+from minik8s.cluster.planning.parts import REST
 from minik8s.cluster.processes import zygote
 for module in zygote.SHARED[REST]:
     zygote.preload(module)

@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.certs.kubeconfig import Access, render, save
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.health import HealthServer
 from minik8s.kubeclient import Client, TransportError

@@ -15,7 +15,7 @@ import httpx
 import pytest
 
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.parts import Request
+from minik8s.cluster.planning.parts import Request
 from minik8s.kubelet.cri.api import RuntimeServiceError, SecurityContext
 from minik8s.kubelet.images.store import ImageStore
 from tests.kubelet.cri.conftest import Node, native, own_network  # noqa: F401 - fixtures

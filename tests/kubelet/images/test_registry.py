@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from minik8s.cluster.pki import Pki, Request
+from minik8s.cluster.providers.compose.pki import Pki, Request
 from minik8s.componentbase.auth import truststore
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.images import progress, registry

@@ -5,7 +5,7 @@ import asyncio
 import orjson
 import pytest
 
-from minik8s.cluster.home import short_path
+from minik8s.cluster.state.home import short_path
 from minik8s.kubelet.cri.api import ContainerState
 from tests.kubelet.conftest import Node, state
 

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.apifaults import FaultClient
+from minik8s.cluster.operations.apifaults import FaultClient
 from minik8s.testing import clients
 
 pytestmark = pytest.mark.cluster(nodes=0, faults=True)

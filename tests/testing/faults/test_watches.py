@@ -6,7 +6,7 @@ from itertools import islice
 
 import pytest
 
-from minik8s.cluster.apifaults import FaultClient
+from minik8s.cluster.operations.apifaults import FaultClient
 from tests.testing.faults.test_scripted import api, config_map, names, watching
 
 __all__ = ["api"]

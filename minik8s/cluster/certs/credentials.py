@@ -1,0 +1,117 @@
+"""Writes a cluster's certificates and kubeconfigs, and renews them when a third of their lifetime is left.
+
+The supervisor does not import the large cryptography library. It runs this short-lived process instead:
+
+    python -m minik8s.cluster.certs.credentials $MK8S_HOME/NAME
+
+Components pick up renewed files with their next connection (:mod:`componentbase.auth.tlsfiles`).
+"""
+
+import itertools
+import sys
+from collections.abc import Callable
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking.gateway import full_plan
+from minik8s.cluster.planning.parts import Plan
+from minik8s.cluster.state import disk
+from minik8s.cluster.state.home import Home, flock
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import statefile
+
+_AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
+#: Certificates are checked this many times per lifetime, and at least once a day.
+_CHECKS_PER_LIFETIME = 12
+_MAX_INTERVAL = 86_400.0
+_TIMEOUT = 30.0
+
+
+def write(spec: Spec, home: Home, plan: Plan, *, durable: bool = True) -> list[str]:
+    """Create missing or expiring certificates, and write the kubeconfigs. Return the names of the new certificates and
+    keys. Without ``durable``, the caller calls :func:`sync` later.
+    """
+    from minik8s.cluster.certs import kubeconfig
+    from minik8s.cluster.certs.certificates import Pki
+
+    with flock(home.run / "credentials.lock", lambda: None):
+        pki = Pki(home.pki, validity=spec.validity)
+        for name in _AUTHORITIES:
+            pki.authority(name, f"mk8s-{spec.name}-{name.replace('/', '-')}")
+        pki.ensure_signing_key("sa")
+        for request in plan.certificates:
+            pki.ensure(request)
+        for identity in plan.identities:
+            access = kubeconfig.Access(spec.name, identity.server, identity.user, identity.certificate)
+            kubeconfig.save(
+                home.kubeconfigs / identity.file, kubeconfig.render(access, pki, embedded=identity.embedded)
+            )
+        admin = kubeconfig.Access(spec.name, spec.api_url(), "admin", "admin")
+        kubeconfig.renew(home, kubeconfig.render(admin, pki))
+    if durable and pki.made:
+        sync(home)
+    return pki.made
+
+
+def sync(home: Home) -> None:
+    """Flush the CAs and the signing key to disk. :func:`write` makes everything else again if it is damaged."""
+    if not home.temporary:
+        keys = [home.pki / f"{name}.key" for name in _AUTHORITIES]
+        certificates = [key.with_suffix(".crt") for key in keys]
+        statefile.sync_all([*keys, *certificates, home.pki / "sa.key", home.pki, home.path])
+
+
+def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
+    """Return a function that the supervisor calls periodically to renew certificates, in a subprocess.
+
+    The function logs through ``say`` and returns the seconds until its next call. Its first call renews nothing,
+    because ``up`` has just done so.
+    """
+    calls = itertools.count()
+
+    def check_certificates() -> float:
+        import subprocess
+
+        try:
+            interval = min(Spec.load(home).validity / _CHECKS_PER_LIFETIME, _MAX_INTERVAL)
+        except ClusterError:
+            return 1.0  # ``up`` has not written cluster.json yet
+        is_first_call = next(calls) == 0
+        if not is_first_call:
+            command = [sys.executable, "-P", "-m", "minik8s.cluster.certs.credentials", str(home.path)]
+            try:
+                process = subprocess.run(
+                    command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_TIMEOUT, check=False
+                )
+            except (OSError, subprocess.TimeoutExpired) as error:
+                say(f"the certificate check failed: {error}")
+            else:
+                if output := (process.stdout + process.stderr).strip():
+                    say(output)
+        return interval
+
+    return check_certificates
+
+
+def main(folder: str) -> int:
+    from minik8s.cluster.certs import remote_access
+
+    home = Home.at(folder)
+    spec = Spec.load(home)
+    if missing := [f"{name}.key" for name in _AUTHORITIES if not (home.pki / f"{name}.key").exists()]:
+        print(f"certificates are not renewed: {', '.join(missing)} is not in {home.pki}")
+        return 1
+    if renewed := write(spec, home, full_plan(spec, home)):
+        remote_access.kubeconfig(home, spec)
+        if "layout" in spec.settings:
+            from minik8s.cluster.providers._kubeadm import provisioning
+
+            provisioning.refresh(spec, home)
+        print(f"renewed {', '.join(renewed)}")
+    return 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1]))
+    except (ClusterError, OSError) as error:
+        sys.exit(f"certificates are not renewed: {disk.explain(error)}")

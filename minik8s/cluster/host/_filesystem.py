@@ -1,0 +1,259 @@
+"""A node's own file system: a mount namespace, which a file in ``/run`` keeps alive, as for its network.
+
+    /                       nodefs/NODE/root in the cluster's directory; /var, /opt, /root ... start empty
+    /usr, /etc              the machine's, under a writable layer in nodefs/NODE/layers
+    /run, /dev/shm          in memory
+    /proc, /sys, /dev       the machine's kernel
+
+Nothing is mounted in the machine's own namespace, so deleting or copying the cluster's directory never goes through a
+mount. Paths on a node are resolved only inside its namespace, where its symlinks cannot lead to the machine's files.
+"""
+
+import contextlib
+import ctypes
+import errno
+import os
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import MOUNT_NAMESPACES
+from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux.privileges import has_root
+
+_T = TypeVar("_T")
+
+_PINS = Path(MOUNT_NAMESPACES)
+#: The machine's directories that a node sees. Most are symlinks into /usr, and /usr/local is usually part of it.
+_LAYERED = ("usr", "usr/local", "bin", "sbin", "lib", "lib32", "lib64", "libx32", "etc")
+_DIRECTORIES = {
+    **dict.fromkeys(("home", "media", "mnt", "opt", "srv", "var", "var/cache", "var/lib"), 0o755),
+    "root": 0o700,
+    "tmp": 0o1777,
+    "var/tmp": 0o1777,
+}
+#: Files in the machine's /etc that describe the machine, or its own kubelet. On a new node they are empty.
+_MASKED_IN_ETC = ("hostname", "hosts", "resolv.conf", "crictl.yaml", "default/kubelet", "init.d/kubelet")
+#: Where the machine's root is while a node's mounts are made.
+_MACHINE = "/.machine"
+
+_CLONE_FS = 0x200
+_CLONE_NEWNS = 0x20000
+_MS_RDONLY = 1
+_MS_REMOUNT = 1 << 5
+_MS_BIND = 1 << 12
+_MS_REC = 1 << 14
+_MS_PRIVATE = 1 << 18
+_MS_SHARED = 1 << 20
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class Bind(NamedTuple):
+    """Shows the machine's ``source``, a path without symlinks, at the node's ``target``."""
+
+    source: str
+    target: str
+    readonly: bool = False
+
+
+def directory_of(home: Home, node: str) -> Path:
+    return home.path / "nodefs" / node
+
+
+def enter(namespace: str) -> None:
+    """Move this thread into the mount namespace of the node whose network namespace has this name."""
+    with open(_PINS / namespace, "rb") as pin:
+        syscalls.unshare(_CLONE_FS)  # threads share their root directory otherwise
+        syscalls.setns(pin.fileno(), _CLONE_NEWNS)
+
+
+def inside(namespace: str, work: Callable[[], _T]) -> _T:
+    """Run ``work`` among a node's files, and return its result. It cannot import modules there."""
+
+    def enter_and_work() -> _T:
+        enter(namespace)
+        return work()
+
+    return _in_thread(enter_and_work)
+
+
+def is_mounted(namespace: str, directory: Path) -> bool:
+    """Return whether the node's namespace exists, and has the files in ``directory``."""
+    try:
+        return os.path.samestat(inside(namespace, lambda: os.stat("/")), os.stat(directory / "root"))
+    except OSError:
+        return False
+
+
+def create(namespace: str, directory: Path, furnish: Callable[[], None]) -> None:
+    """Create a node's mount namespace with the files in ``directory``, which is made if it is missing. Raises OSError.
+
+    ``furnish`` runs inside, and may call :func:`bind`, :func:`alias` and :func:`mount_tmpfs`.
+    """
+    layers = [name for name in _LAYERED if _needs_layer(name)]
+    directory = directory.resolve()
+    if not (directory / "root").exists():
+        _make_directories(directory)
+
+    def build() -> int:
+        _pivot(directory / "root")
+        _mount_kernel()
+        for name in layers:
+            _mount_layer(name, f"{_MACHINE}{directory}/layers/{name.replace('/', '-')}")
+        furnish()
+        syscalls.unmount_lazily(_MACHINE)
+        os.rmdir(_MACHINE)
+        _mount("", "/", flags=_MS_REC | _MS_SHARED)  # as systemd does; mountPropagation relies on it
+        return os.open("/proc/thread-self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
+
+    descriptor = _in_thread(build)
+    try:
+        _pin(descriptor, namespace)
+    finally:
+        os.close(descriptor)
+
+
+def remove(namespace: str) -> None:
+    """Let a node's mount namespace end with its last process. It need not exist, and its files stay."""
+    pin = _PINS / namespace
+    with contextlib.suppress(OSError):  # if a mount stays, unlink reports it
+        while True:
+            syscalls.unmount_lazily(str(pin))
+    pin.unlink(missing_ok=True)
+
+
+def bind(mount: Bind) -> None:
+    """Mount a file or directory of the machine on the node that :func:`create` is building."""
+    _bind(_MACHINE + mount.source, mount.target, readonly=mount.readonly)
+
+
+def alias(source: str, target: str, *, shared: bool = False) -> None:
+    """Show the node's directory ``source`` at ``target`` too. ``shared`` includes what is mounted below it later."""
+    if shared:
+        _mount("", source, flags=_MS_SHARED)
+    _bind(source, target, readonly=False)
+
+
+def mount_tmpfs(target: str, mode: int = 0o755) -> None:
+    os.makedirs(target, exist_ok=True)
+    _mount("tmpfs", target, "tmpfs", options=f"mode={mode:o}")
+
+
+def _needs_layer(name: str) -> bool:
+    path = Path("/", name)
+    return path.is_mount() if "/" in name else path.is_dir() and not path.is_symlink()
+
+
+def _make_directories(directory: Path) -> None:
+    """Make the files of a new node. Its root appears last, so an interrupted call can be repeated."""
+    etc = directory / "layers" / "etc" / "upper"
+    for name in (".", "default", "init.d", "kubernetes"):
+        _make_directory(etc / name, 0o755)
+    opaque = "trusted.overlay.opaque" if has_root() else "user.overlay.opaque"
+    os.setxattr(etc / "kubernetes", opaque, b"y")  # the machine may be a kubeadm node itself
+    # Without root, a directory of the machine's root is writable only if the layer has it already.
+    local = directory / "layers" / ("usr-local/upper" if _needs_layer("usr/local") else "usr/upper/local")
+    for path in (directory / "layers/usr/upper", local, local / "bin"):
+        _make_directory(path, 0o755)
+    for name in _MASKED_IN_ETC:
+        (etc / name).touch()
+    (etc / "machine-id").write_text(f"{os.urandom(16).hex()}\n")
+
+    root = directory / "root.new"
+    for name, mode in {".": 0o755, **_DIRECTORIES}.items():
+        _make_directory(root / name, mode)
+    links = {name: os.readlink(f"/{name}") for name in _LAYERED if "/" not in name and os.path.islink(f"/{name}")}
+    for name, target in {**links, "var/run": "/run", "var/lock": "/run/lock"}.items():
+        with contextlib.suppress(FileExistsError):
+            (root / name).symlink_to(target)
+    root.rename(directory / "root")
+
+
+def _make_directory(path: Path, mode: int) -> None:
+    path.mkdir(parents=True, exist_ok=True)
+    path.chmod(mode)
+
+
+def _pivot(root: Path) -> None:
+    """Move this thread into a new mount namespace whose root is ``root``, with the machine's below it."""
+    _check(_libc.unshare(_CLONE_NEWNS), "create a mount namespace")
+    os.umask(0o022)
+    _mount("", "/", flags=_MS_REC | _MS_PRIVATE)
+    _mount(str(root), str(root), flags=_MS_BIND)
+    os.chdir(root)
+    os.makedirs(f".{_MACHINE}", exist_ok=True)
+    _check(_libc.pivot_root(b".", f".{_MACHINE}".encode()), "pivot_root")
+
+
+def _mount_layer(name: str, layer: str) -> None:
+    for path in (f"/{name}", f"{layer}/upper", f"{layer}/work"):
+        os.makedirs(path, exist_ok=True)
+    os.chdir(layer)  # its path may hold commas and colons, which separate the options
+    try:
+        # Without an index, a layer is not tied to the inodes of the machine's files, which its updates replace.
+        options = f"lowerdir={_MACHINE}/{name},upperdir=upper,workdir=work,index=off"
+        _mount("overlay", f"/{name}", "overlay", options=options if has_root() else f"{options},userxattr")
+    except OSError as error:
+        if error.errno == errno.ENODEV:
+            raise OSError(error.errno, "the kernel has no overlayfs (try: modprobe overlay)") from None
+        if error.errno in (errno.EINVAL, errno.EPERM):
+            reason = f"overlayfs cannot put a writable layer on /{name}: MK8S_HOME must be on ext4, XFS or Btrfs"
+            if not has_root():
+                reason += f"; without root it also needs Linux 5.11, and that nothing is mounted below /{name}"
+            raise OSError(error.errno, reason) from None
+        raise
+
+
+def _mount_kernel() -> None:
+    for path in ("/proc", "/sys", "/dev"):
+        bind(Bind(path, path))
+    _remount_readonly("/dev")  # its devices stay writable
+    mount_tmpfs("/dev/shm", 0o1777)
+    mount_tmpfs("/run")
+    _make_directory(Path("/run/lock"), 0o1777)
+
+
+def _bind(source: str, target: str, *, readonly: bool) -> None:
+    if os.path.isdir(source):
+        os.makedirs(target, exist_ok=True)
+    elif not os.path.exists(target):
+        os.makedirs(os.path.dirname(target), exist_ok=True)
+        Path(target).touch()
+    # A remount does not reach submounts, so a read-only mount leaves them out.
+    _mount(source, target, flags=_MS_BIND if readonly else _MS_BIND | _MS_REC)
+    if readonly:
+        _remount_readonly(target)
+
+
+def _remount_readonly(path: str) -> None:
+    kept = os.statvfs(path).f_flag & (os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC)  # a user may not drop them
+    _mount("", path, flags=_MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
+
+
+def _pin(descriptor: int, namespace: str) -> None:
+    remove(namespace)
+    _PINS.mkdir(mode=0o755, exist_ok=True)
+    pin = _PINS / namespace
+    pin.touch(0)
+    # The kernel refuses to mount a mount namespace where that would propagate.
+    _mount(str(pin), str(pin), flags=_MS_BIND)
+    _mount("", str(pin), flags=_MS_PRIVATE)
+    _mount(f"/proc/self/fd/{descriptor}", str(pin), flags=_MS_BIND)
+
+
+def _in_thread(work: Callable[[], _T]) -> _T:
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(work).result()
+
+
+def _mount(source: str, target: str, kind: str = "", *, flags: int = 0, options: str = "") -> None:
+    paths = map(os.fsencode, (source, target, kind))
+    _check(_libc.mount(*paths, ctypes.c_ulong(flags), options.encode() or None), f"mount {target}")
+
+
+def _check(result: int, action: str) -> None:
+    if result != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, f"{action}: {os.strerror(number)}")

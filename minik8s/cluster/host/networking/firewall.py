@@ -1,0 +1,183 @@
+"""Opens the host's firewall for a cluster's bridge, and reverts that when the cluster stops.
+
+A packet must pass every nftables table, so an ACCEPT in ours does not override a DROP in another. Hence:
+
+- iptables and ufw: our own chains come first in INPUT, OUTPUT and FORWARD (:mod:`networking.packetfilter`).
+- firewalld: the bridge joins the zone ``trusted``, in the runtime configuration only.
+- any other nftables table that denies something: rules that accept the bridge go to the head of its base chains.
+
+Our own rules still keep other machines away from the pods.
+"""
+
+import shlex
+import shutil
+import socket
+import subprocess
+from collections.abc import Iterator
+
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.linux import netns, nftables
+from minik8s.componentbase.linux.nftables import ACCEPT, Chain, Nftables, Rule, iifname, oifname
+
+_FIREWALLD = "firewalld"
+#: A handshake inside one kernel takes microseconds; this allows for a lost ARP request.
+_PROBE_SECONDS = 3.0
+_FILTER_HOOKS = (nftables.INPUT, nftables.FORWARD, nftables.OUTPUT)
+_IP_FAMILIES = (nftables.INET, nftables.IP, nftables.IP6)
+
+
+def _comment(spec: Spec) -> str:
+    return f"minik8s {spec.bridge}"
+
+
+def _filter_tables(netlink: Nftables) -> Iterator[tuple[list[Chain], list[Rule]]]:
+    """Yield the input, forward and output chains of each IP table that is not a cluster's, with its rules."""
+    tables: dict[tuple[int, str], list[Chain]] = {}
+    for chain in netlink.chains():
+        filters_ip = chain.kind == "filter" and chain.hook in _FILTER_HOOKS and chain.family in _IP_FAMILIES
+        if filters_ip and not chain.table.startswith("mk8s"):
+            tables.setdefault((chain.family, chain.table), []).append(chain)
+    for (family, table), chains in tables.items():
+        yield chains, netlink.rules(family, table)
+
+
+def _denying(netlink: Nftables) -> Iterator[tuple[Chain, list[Rule]]]:
+    """Yield each filter chain that may deny packets, by its policy or a rule of its table, with that table's rules."""
+    for chains, rules in _filter_tables(netlink):
+        denies = any(rule.denies for rule in rules)
+        yield from ((chain, rules) for chain in chains if chain.drops or denies)
+
+
+def _denying_cluster(netlink: Nftables, spec: Spec) -> Iterator[tuple[Chain, list[Rule]]]:
+    """Like :func:`_denying`, without the tables that the cluster does not use or iptables has opened for it."""
+    opened = {(chain.family, chain.table) for chain in netlink.chains() if chain.name == f"MK8S-{spec.slot}"}
+    for chain, rules in _denying(netlink):
+        is_used = spec.dual or chain.family != nftables.IP6
+        if is_used and (chain.family, chain.table) not in opened:
+            yield chain, rules
+
+
+def _open() -> Nftables | None:
+    """Open a netlink connection to nf_tables. Return None if that fails, as on a kernel without nf_tables."""
+    try:
+        netlink = Nftables()
+    except OSError:
+        return None
+    try:
+        netlink.chains()
+    except OSError:
+        netlink.close()
+        return None
+    return netlink
+
+
+def _firewall_cmd(*arguments: str) -> bool:
+    if shutil.which("firewall-cmd") is None:
+        return False
+    try:
+        command = ["firewall-cmd", "--zone=trusted", *arguments]
+        return subprocess.run(command, capture_output=True, check=False, timeout=60).returncode == 0
+    except subprocess.TimeoutExpired:
+        return False
+
+
+def active() -> list[str]:
+    """Name the nftables tables that deny incoming or outgoing traffic. Needs root."""
+    if (netlink := _open()) is None:
+        return []
+    with netlink:
+        tables = (chain.table for chain, _ in _denying(netlink) if chain.hook != nftables.FORWARD)
+        return list(dict.fromkeys(tables))
+
+
+def allow(spec: Spec) -> list[str]:
+    """Let the bridge through firewalld and native nftables rulesets. Returns the tables that might still block it."""
+    if (netlink := _open()) is None:
+        return []
+    accept_incoming = iifname(spec.bridge) + ACCEPT
+    accept_outgoing = oifname(spec.bridge) + ACCEPT
+    wanted = {
+        nftables.INPUT: [accept_incoming],
+        nftables.OUTPUT: [accept_outgoing],
+        nftables.FORWARD: [accept_incoming, accept_outgoing],
+    }
+    with netlink:
+        denying = list(_denying_cluster(netlink, spec))
+        tables = list(dict.fromkeys(chain.table for chain, _ in denying))
+        is_in_trusted_zone = _FIREWALLD in tables and _firewall_cmd(f"--change-interface={spec.bridge}")
+        for chain, rules in denying:
+            has_our_rules = any(rule.chain == chain.name and rule.comment == _comment(spec) for rule in rules)
+            if has_our_rules or (is_in_trusted_zone and chain.table == _FIREWALLD):
+                continue
+            assert chain.hook is not None
+            try:
+                netlink.insert_rules(chain, wanted[chain.hook], _comment(spec))
+            except PermissionError:  # a daemon owns the table: the caller's probe finds out whether it matters
+                continue
+    return tables
+
+
+def revoke(spec: Spec) -> None:
+    """Undo :func:`allow`, and delete the cluster's own nftables table if it has one. Raises OSError."""
+    if (netlink := _open()) is None:
+        return
+    with netlink:
+        if any(chain.table == spec.bridge for chain in netlink.chains()):
+            netlink.delete_table(spec.bridge)
+        for (chain, *_), rules in list(_filter_tables(netlink)):
+            if ours := [rule for rule in rules if rule.comment == _comment(spec)]:
+                netlink.delete_rules(chain.family, chain.table, ours)
+            if chain.table == _FIREWALLD:
+                _firewall_cmd(f"--remove-interface={spec.bridge}")
+
+
+def connects(address: str, namespace: str = "") -> bool:
+    """Whether a TCP connection to this host's ``address`` succeeds, from here or from a network namespace."""
+    with socket.create_server((address, 0)) as server:
+        if namespace:
+            with netns.entered(namespace):
+                client = socket.socket()
+        else:
+            client = socket.socket()
+        with client:
+            client.settimeout(_PROBE_SECONDS)
+            return client.connect_ex(server.getsockname()) == 0
+
+
+def loopback_remedy() -> str:
+    """Return a shell command that allows loopback traffic: ``nft`` rules for the nftables chains that deny it, else
+    ``iptables`` rules.
+    """
+    commands = []
+    if (netlink := _open()) is not None:
+        with netlink:
+            for chain, _ in _denying(netlink):
+                sees_loopback = chain.hook != nftables.FORWARD and chain.family != nftables.IP6
+                belongs_to_iptables = chain.name.isupper()
+                if sees_loopback and not belongs_to_iptables:
+                    commands.append(_accept_loopback_command(chain))
+    return " && ".join(
+        commands or ["sudo iptables -I INPUT -i lo -j ACCEPT", "sudo iptables -I OUTPUT -o lo -j ACCEPT"]
+    )
+
+
+def _accept_loopback_command(chain: Chain) -> str:
+    family = "inet" if chain.family == nftables.INET else "ip"
+    direction = "iif" if chain.hook == nftables.INPUT else "oif"
+    return f"sudo nft insert rule {shlex.join([family, chain.table, chain.name])} {direction} lo accept"
+
+
+def blocked_message(spec: Spec, tables: list[str]) -> str:
+    """Return the error message for nodes that cannot reach the host, with a fix for the firewall that owns the nftables
+    ``tables``.
+    """
+    if _FIREWALLD in tables:
+        remedy = f"sudo firewall-cmd --zone=trusted --change-interface={spec.bridge}"
+    elif tables:
+        rules = f'iifname "{spec.bridge}" accept, and oifname "{spec.bridge}" accept'
+        remedy = f"put these first in the chains of nftables table {', '.join(tables)}: {rules}"
+    else:
+        remedy = (
+            f"sudo iptables -I INPUT -i {spec.bridge} -j ACCEPT && sudo iptables -I OUTPUT -o {spec.bridge} -j ACCEPT"
+        )
+    return f"the host's firewall keeps the nodes from the API server at {spec.host_address}; fix: {remedy}"

@@ -1,0 +1,392 @@
+"""The network of a cluster on one machine: a bridge, and a network namespace with a veth pair to it for each node.
+
+    host ── mk8s0 (10.64.0.1) ──┬── mk8s0-demo-node-1: eth0 10.64.0.11 ── cbr0, pods
+                                └── mk8s0-demo-node-2: eth0 10.64.0.12 ── cbr0, pods
+
+The kubelet and the proxy manage the inside of a node (cbr0, pods, Services). This module manages the veth pairs, the
+addresses, the host's routes to the pods and the host's packet filter. It uses netlink, so it needs no ``ip``, and it
+writes the filter rules through nf_tables where ``iptables`` is not installed.
+"""
+
+import contextlib
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from ipaddress import ip_address, ip_interface, ip_network
+from pathlib import Path
+from typing import Any
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import edge, ipv6, packetfilter
+from minik8s.cluster.state import origin
+from minik8s.cluster.state.spec import SLOTS, Spec
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.privileges import has_root
+from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
+
+NETNS = Path("/run/netns")
+_RESERVATIONS = Path(origin.SUBNET_RESERVATIONS)
+_MTU = 1500
+
+
+def netns_error() -> str:
+    """Return why this host or user cannot create node network namespaces, or an empty string if it can."""
+    if not system.LINUX:
+        return "this is not Linux"
+    if not has_root():
+        return "not root" if os.geteuid() else "root has no privileges in this container"
+    return packet_filter_error()
+
+
+def has_iptables() -> bool:
+    return shutil.which("iptables-restore") is not None
+
+
+def packet_filter_error() -> str:
+    """Return why NAT rules cannot be written in this network namespace, or an empty string if they can."""
+    if has_iptables():
+        return ""
+    from minik8s.componentbase.linux.nftables import Nftables
+
+    try:
+        with Nftables() as netlink:
+            netlink.chains()
+    except OSError:
+        return "iptables is missing (Debian package iptables), and the kernel has no nf_tables"
+    return ""
+
+
+def missing_program() -> str:
+    """Name a missing program that a cluster on several machines needs; empty when all are installed."""
+    if shutil.which("ip") is None:
+        return "the command ip is missing (Debian package iproute2)"
+    return "" if has_iptables() else "iptables is missing (Debian package iptables)"
+
+
+def run(command: list[str], stdin: str = "") -> str:
+    try:
+        result = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False, timeout=300)
+    except FileNotFoundError:
+        raise ClusterError(f"the command {command[0]} is missing") from None
+    if result.returncode:
+        raise ClusterError(f"{' '.join(command)}: {result.stderr.strip() or f'exit {result.returncode}'}")
+    return result.stdout
+
+
+@contextlib.contextmanager
+def configuring(namespace: str = "") -> Iterator[Rtnetlink]:
+    """Enter the named network namespace (empty: stay in this one), and yield an rtnetlink connection to it.
+
+    An OSError becomes a ClusterError.
+    """
+    try:
+        with (
+            netns.entered(str(NETNS / namespace)) if namespace else contextlib.nullcontext(),
+            Rtnetlink() as link,
+        ):
+            yield link
+    except OSError as error:
+        raise ClusterError(f"network {namespace or 'of the host'}: {error}") from None
+
+
+def index_of(netlink: Rtnetlink, name: str) -> int:
+    link = netlink.link(name)
+    if link is None:
+        raise ClusterError(f"the network link {name} is gone: mk8s up creates it again")
+    return link.index
+
+
+def all_links() -> dict[str, dict[str, Any]]:
+    """Return the links by name, with the main keys of ``ip -json link``."""
+    with configuring() as netlink:
+        return {
+            link.name: {"ifname": link.name, "ifindex": link.index, "mtu": link.mtu, "flags": ["UP"] if link.up else []}
+            | ({"ifalias": link.alias} if link.alias else {})
+            for link in netlink.links()
+        }
+
+
+def free_slots(reserved: set[int], owner: str) -> list[int]:
+    """Return the numbers N of the subnets 10.(64+N).0.0/16 that are not in ``reserved`` and that no link or route uses.
+
+    The bridge of the cluster in directory ``owner`` does not count as a use.
+    """
+    with configuring() as netlink:
+        links = netlink.links()
+        routes = [route for route in netlink.routes(all_kinds=True) if route.protocol != edge.PROTOCOL]
+    taken = set(reserved)
+    for link in links:
+        number = link.name.removeprefix("mk8s")
+        if link.name != number and number.isdigit() and _is_foreign(link, owner):
+            taken.add(int(number))
+    own_indexes = {link.index for link in links if link.name.startswith("mk8s")}
+    networks = [route.network for route in routes if route.network.prefixlen and route.index not in own_indexes]
+    for slot in range(SLOTS):
+        subnet = ip_network(f"10.{64 + slot}.0.0/16")
+        if any(subnet.overlaps(network) for network in networks):
+            taken.add(slot)
+    return [slot for slot in range(SLOTS) if slot not in taken]
+
+
+def is_taken(spec: Spec, owner: str) -> bool:
+    """Return whether another cluster than the one in directory ``owner`` is running in this one's subnet."""
+    with configuring() as netlink:
+        bridge = netlink.link(spec.bridge)
+    return bridge is not None and _is_foreign(bridge, owner)
+
+
+def reserved_slots() -> set[int]:
+    """Return the subnet numbers reserved by existing clusters, running or not, in any ``MK8S_HOME``."""
+    links = _RESERVATIONS.iterdir() if _RESERVATIONS.is_dir() else ()
+    return {int(link.name) for link in links if (link / "cluster.json").exists()}
+
+
+def reserve(slot: int, owner: str) -> None:
+    """Reserve a subnet for as long as the cluster in directory ``owner`` exists. Call under the machine lock."""
+    _RESERVATIONS.mkdir(mode=0o700, exist_ok=True)
+    release(owner)
+    for link in list(_RESERVATIONS.iterdir()):
+        if link.name == str(slot) or not (link / "cluster.json").exists():
+            link.unlink()
+    (_RESERVATIONS / str(slot)).symlink_to(owner)
+
+
+def release(owner: str) -> None:
+    """Release the subnet reserved for the cluster in directory ``owner``."""
+    for link in list(_RESERVATIONS.iterdir()) if _RESERVATIONS.is_dir() else ():
+        if str(link.readlink()) == owner:
+            link.unlink(missing_ok=True)
+
+
+def ensure(spec: Spec, owner: str) -> None:
+    """Create the missing bridge, node namespaces and filter rules. Idempotent, also after an interrupted ``up``."""
+    from minik8s.cluster.host.networking import firewall
+
+    _ensure_bridge(spec, owner)
+    ensure_nodes(spec, spec.node_names)
+    with configuring() as netlink:
+        for subnet in _subnets(spec):
+            edge.reject_unassigned(netlink, subnet)
+        _ensure_filter(spec, netlink)
+        tables = firewall.allow(spec)
+    if tables and (problem := firewall_error(spec, tables)):
+        raise ClusterError(problem)
+
+
+def _subnets(spec: Spec) -> list[str]:
+    return [spec.subnet, ipv6.subnet(spec)] if spec.dual else [spec.subnet]
+
+
+def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
+    """Test a TCP connection from the first node to the host. Return an error with its fix; empty if it connects.
+
+    ``tables`` names the nftables tables suspected of blocking it; None looks them up.
+    """
+    from minik8s.cluster.host.networking import firewall
+
+    if not spec.bridged or spec.rootless or not spec.node_names:
+        return ""
+    with configuring():
+        if firewall.connects(spec.host_address, str(NETNS / spec.namespace(spec.node_names[0]))):
+            return ""
+        return firewall.blocked_message(spec, firewall.active() if tables is None else tables)
+
+
+def ensure_nodes(spec: Spec, nodes: list[str], links: dict[str, dict[str, Any]] | None = None) -> None:
+    links = all_links() if links is None else links
+    for node in nodes:
+        path = NETNS / spec.namespace(node)
+        with configuring() as netlink:
+            bridge = index_of(netlink, spec.bridge)
+            if not _is_namespace(path) or spec.link(node) not in links:
+                remove_node(spec, node)
+                netns.create(path)
+                with path.open("rb") as namespace:
+                    netlink.add_veth(spec.link(node), "eth0", namespace.fileno(), mtu=_MTU, master=bridge)
+            netlink.set_up(index_of(netlink, spec.link(node)), master=bridge)
+        _configure_node(spec, node)
+
+
+def _configure_node(spec: Spec, node: str) -> None:
+    with configuring(spec.namespace(node)) as netlink:
+        if spec.dual:
+            ipv6.prepare_node()
+        else:
+            ipv6.disable("default", "eth0")  # also for the links that the kubelet will create
+        # A Service without endpoints refuses connections by ICMP. Limited to one a second, the default, that leaves a
+        # client that polls the Service waiting for its SYN to be sent again.
+        with contextlib.suppress(OSError):
+            Path("/proc/sys/net/ipv4/icmp_ratelimit").write_text("0")
+        uplink = index_of(netlink, "eth0")
+        netlink.set_up(index_of(netlink, "lo"))
+        netlink.set_up(uplink)
+        netlink.add_address(uplink, ip_interface(f"{spec.node_address(node)}/24"))
+        netlink.put_route(Route(ip_network("0.0.0.0/0"), ip_address(spec.host_address), 0, BOOT))
+        if spec.dual:
+            netlink.add_address(uplink, ip_interface(f"{spec.node_address6(node)}/64"))
+            netlink.put_route(Route(ip_network("::/0"), ip_address(ipv6.host_address(spec)), 0, BOOT))
+
+
+def _is_namespace(path: Path) -> bool:
+    """Return whether a network namespace is mounted on ``path``. The file itself is created before the mount."""
+    return path.exists() and path.stat().st_dev != path.parent.stat().st_dev
+
+
+def _is_foreign(bridge: Link, owner: str) -> bool:
+    """Whether the bridge is another cluster's. One that is down and has no alias was left by an interrupted ``up``."""
+    return bridge.alias != owner and bool(bridge.alias or bridge.up)
+
+
+def _ensure_bridge(spec: Spec, owner: str) -> None:
+    with configuring() as netlink:
+        bridge = netlink.link(spec.bridge) or netlink.add_bridge(spec.bridge)
+        if _is_foreign(bridge, owner):
+            raise ClusterError(
+                f"subnet {spec.subnet} is in use by the cluster in {bridge.alias or 'an unknown folder'}: "
+                "take that one down first"
+            )
+        netlink.set_alias(bridge.index, owner)
+        netlink.add_address(bridge.index, ip_interface(f"{spec.host_address}/24"))
+        netlink.set_up(bridge.index)
+        enable_forwarding()
+        if not spec.dual:
+            ipv6.disable(spec.bridge)  # or the host would accept router advertisements from the bridge
+            return
+        ipv6.prepare_bridge(spec.bridge)
+        netlink.add_address(bridge.index, ip_interface(f"{ipv6.host_address(spec)}/64"))
+        if not ipv6.is_router():
+            run(["ip6tables", "-w", "5", "-P", "FORWARD", "DROP"])
+            ipv6.make_router()
+
+
+def enable_forwarding() -> None:
+    """Enable IPv4 forwarding on the host.
+
+    If it was off, first set the FORWARD policy to DROP, as Docker does, so that the host does not start routing
+    other traffic.
+    """
+    sysctl = Path("/proc/sys/net/ipv4/ip_forward")
+    if sysctl.read_text().strip() != "0":
+        return
+    if has_iptables():
+        run(["iptables", "-w", "5", "-P", "FORWARD", "DROP"])
+    else:
+        from minik8s.componentbase.linux import nftables
+
+        with nftables.Nftables() as netlink:  # the very chain that iptables would use, should it be installed later
+            netlink.put_chain(nftables.Chain("filter", "FORWARD", nftables.FORWARD, drops=True))
+    sysctl.write_text("1")
+
+
+def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
+    """Sync the host's routes to each node's pod CIDR, and delete those of removed nodes.
+
+    Only the nodes of ``spec`` get a route, through the address that we assigned; addresses that kubelets report are
+    ignored.
+    """
+    for version in spec.families:
+        _sync_routes(spec, nodes, version)
+
+
+def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
+    from minik8s.apimachinery import addresses, podnetworks
+
+    cluster_cidr = spec.cluster_cidr if version == 4 else spec.cluster_cidr6
+    node_address = spec.node_address if version == 4 else spec.node_address6
+    pod_cidrs = podnetworks.granted(nodes, addresses.network(cluster_cidr, version), family=version)
+    desired = {pod_cidrs[name]: ip_address(node_address(name)) for name in spec.node_names if name in pod_cidrs}
+    with configuring() as netlink:
+        bridge = index_of(netlink, spec.bridge)
+        other_gateways = (None, ip_address(node_address("gateway-0")))
+        current = {
+            r.network: r for r in netlink.routes(version) if r.index == bridge and r.gateway not in other_gateways
+        }
+        for cidr, route in current.items():
+            if cidr not in desired:
+                netlink.delete_route(Route(cidr, route.gateway, 0, route.protocol))
+        for cidr, gateway in desired.items():
+            if cidr not in current or current[cidr].gateway != gateway:
+                netlink.put_route(Route(cidr, gateway, 0, BOOT))
+
+
+_PROGRAMS = {4: "iptables", 6: "ip6tables"}
+
+
+def _ensure_filter(spec: Spec, routing: Rtnetlink) -> None:
+    uplinks = {version: edge.uplinks(routing, packetfilter.SERVICE_CIDRS[version]) for version in spec.families}
+    if not spec.iptables:
+        from minik8s.componentbase.linux.nftables import Nftables
+
+        with Nftables() as netlink:
+            netlink.replace_table(packetfilter.nftables_chains(spec, uplinks[4]))
+        return
+    for version in spec.families:
+        program = _PROGRAMS[version]
+        run(
+            [f"{program}-restore", "--wait", "5", "--noflush"],
+            packetfilter.filter_rules(spec, version, uplinks[version]),
+        )
+        for table, jumps in packetfilter.jumps(spec).items():
+            rules = run([program, "-w", "5", "-t", table, "-S"])
+            for hook, chain in jumps.items():
+                if f"-A {hook} -j {chain}\n" not in rules:
+                    run([program, "-w", "5", "-t", table, "-I", hook, "1", "-j", chain])
+
+
+def remove(spec: Spec, owner: str) -> list[str]:
+    """Remove the cluster's network, ignoring parts that no longer exist. Returns what could not be removed."""
+    problems = []
+    with configuring() as netlink:
+        bridge = netlink.link(spec.bridge)
+    if bridge and _is_foreign(bridge, owner):
+        return []  # another cluster has reused the name since a reboot
+    nodes = {*spec.node_names, *_nodes_with_namespace(spec)}
+    for node in sorted(nodes):
+        try:
+            remove_node(spec, node)
+        except ClusterError as error:
+            problems.append(str(error))
+    try:
+        with configuring() as netlink:
+            for subnet in _subnets(spec):
+                edge.release(netlink, subnet)
+            netlink.delete_link(spec.bridge)
+            _remove_filter(spec)
+    except ClusterError as error:
+        problems.append(str(error))
+    return problems
+
+
+def _nodes_with_namespace(spec: Spec) -> list[str]:
+    """List the nodes that have a network namespace, including any that the spec no longer names."""
+    prefix = spec.namespace("")
+    return [path.name.removeprefix(prefix) for path in NETNS.glob(f"{prefix}*")] if NETNS.is_dir() else []
+
+
+def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None = None) -> None:
+    """Remove a node's veth pair and namespaces. ``links`` is accepted for older callers, and not needed."""
+    with configuring() as netlink:
+        # The link first: a namespace lives on while a process (a container that would not die) is still in it.
+        netlink.delete_link(spec.link(node))
+        netns.delete(NETNS / spec.namespace(node))
+        if "layout" in spec.settings:
+            from minik8s.cluster.host import _filesystem as filesystem
+
+            filesystem.remove(spec.namespace(node))
+
+
+def _remove_filter(spec: Spec) -> None:
+    from minik8s.cluster.host.networking import firewall
+
+    firewall.revoke(spec)
+    for program in (_PROGRAMS[version] for version in spec.families if spec.iptables):
+        lines = []
+        for table, jumps in packetfilter.jumps(spec).items():
+            rules = run([program, "-w", "5", "-t", table, "-S"])
+            steps = [f"-D {h} -j {c}" for h, c in jumps.items() for _ in range(rules.count(f"-A {h} -j {c}\n"))]
+            steps += [f"-{verb} {chain}" for chain in jumps.values() if f"-N {chain}\n" in rules for verb in "FX"]
+            lines += [f"*{table}", *steps, "COMMIT"] if steps else []
+        if lines:
+            run([f"{program}-restore", "--wait", "5", "--noflush"], "\n".join([*lines, ""]))

@@ -1,0 +1,90 @@
+"""The host's packet filter rules for a cluster, for iptables and for nf_tables: pure functions of the spec."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from minik8s.cluster.host.networking import ipv6
+from minik8s.cluster.state.spec import SERVICE_CIDR, SERVICE_CIDR6, Spec
+
+if TYPE_CHECKING:
+    from minik8s.componentbase.linux.nftables import Chain
+
+SERVICE_CIDRS = {4: SERVICE_CIDR, 6: SERVICE_CIDR6}
+_PROHIBITED = {4: "icmp-admin-prohibited", 6: "icmp6-adm-prohibited"}
+
+
+def jumps(spec: Spec) -> dict[str, dict[str, str]]:
+    """Return ``{table: {built-in chain: the chain of ours that it jumps to first}}``."""
+    chain = f"MK8S-{spec.slot}"
+    return {
+        "filter": {"FORWARD": chain, "INPUT": f"{chain}-IN", "OUTPUT": f"{chain}-OUT"},
+        "nat": {"POSTROUTING": chain},
+    }
+
+
+def filter_rules(spec: Spec, version: int = 4, uplinks: Sequence[str] = ()) -> str:
+    """Return the cluster's chains as input for ``iptables-restore --noflush`` (or ip6tables).
+
+    Only the cluster's own packets and replies are forwarded to it, because other hosts on the link can guess pod and
+    kubelet addresses. Traffic within the bridge is accepted explicitly: Docker sets FORWARD to DROP and sends
+    bridged frames through it. Traffic between the host and the bridge is always accepted, so that nodes reach the
+    API server.
+
+    A packet that still has a Service address was translated by no proxy, and is rejected; the host's own only on
+    ``uplinks``.
+    """
+    chain = f"MK8S-{spec.slot}"
+    bridge = spec.bridge
+    subnet = spec.subnet if version == 4 else ipv6.subnet(spec)
+    refuse = f"REJECT --reject-with {_PROHIBITED[version]}"
+    return "\n".join(
+        [
+            "*filter",
+            f":{chain} - [0:0]",
+            f":{chain}-IN - [0:0]",
+            f":{chain}-OUT - [0:0]",
+            f"-A {chain}-IN -i {bridge} -j ACCEPT",
+            f"-A {chain}-OUT -o {bridge} -j ACCEPT",
+            *(f"-A {chain}-OUT -o {link} -d {SERVICE_CIDRS[version]} -j REJECT" for link in uplinks),
+            f"-A {chain} -i {bridge} -o {bridge} -j ACCEPT",
+            f"-A {chain} -o {bridge} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+            f"-A {chain} -o {bridge} -j {refuse}",
+            f"-A {chain} -i {bridge} ! -s {subnet} -j {refuse}",
+            f"-A {chain} -i {bridge} -d {SERVICE_CIDRS[version]} -j REJECT",
+            # Traffic to another cluster is left for that cluster's chain to reject, whichever chain comes first.
+            f"-A {chain} -i {bridge} ! -o mk8s+ -j ACCEPT",
+            "COMMIT",
+            "*nat",
+            f":{chain} - [0:0]",
+            f"-A {chain} -s {subnet} ! -d {subnet} -j MASQUERADE",
+            "COMMIT",
+            "",
+        ]
+    )
+
+
+def nftables_chains(spec: Spec, uplinks: Sequence[str] = ()) -> "dict[Chain, list[bytes]]":
+    """Return the nftables equivalent of :func:`filter_rules`, as encoded rules by chain, in a table named after the
+    bridge.
+
+    Other tables may still drop the traffic; :mod:`cluster.host.networking.firewall` handles those.
+    """
+    from minik8s.componentbase.linux import nftables as nft
+
+    bridge = spec.bridge
+    subnet = spec.subnet
+    return {
+        nft.Chain(bridge, "forward", nft.FORWARD): [
+            nft.iifname(bridge) + nft.oifname(bridge) + nft.ACCEPT,
+            nft.oifname(bridge) + nft.ESTABLISHED + nft.ACCEPT,
+            nft.oifname(bridge) + nft.REJECT,
+            nft.iifname(bridge) + nft.saddr(subnet, negate=True) + nft.REJECT,
+            nft.iifname(bridge) + nft.daddr(SERVICE_CIDR) + nft.REJECT,
+        ],
+        nft.Chain(bridge, "output", nft.OUTPUT): [
+            nft.oifname(link) + nft.daddr(SERVICE_CIDR) + nft.REJECT for link in uplinks
+        ],
+        nft.Chain(bridge, "postrouting", nft.POSTROUTING, nft.SRCNAT, "nat"): [
+            nft.saddr(subnet) + nft.daddr(subnet, negate=True) + nft.MASQUERADE
+        ],
+    }

@@ -1,0 +1,468 @@
+"""Rootless mode: runs a cluster's network inside a user namespace, where an ordinary user may configure it.
+
+    the machine's network ──── published ────┐           127.0.0.1: NodePorts; the pods' egress
+    127.0.0.1:6443 ── apiserver-0            │
+    the "host" ── mk8s0 (10.64.0.1) ─────────┴── nodes, pods ... as with root
+
+Each cluster has its own user and mount namespaces, and in them a network namespace that stands in for the host, so
+that everything else works as with root. No file pins these namespaces; they end with the cluster's last process. The
+user gains privileges only over the networks and mounts inside them.
+"""
+
+import contextlib
+import ctypes
+import errno
+import os
+import pickle
+import pwd
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import traceback
+import warnings
+from collections.abc import Callable
+from dataclasses import replace
+from ipaddress import ip_network
+from pathlib import Path
+from typing import TypeVar
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import remedies
+from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning.parts import API, REST, Identity, Plan, Process
+from minik8s.cluster.planning.plan import flags_of
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
+
+#: The network namespace that stands in for the host.
+HOST = "host"
+_HOST_PATH = f"/run/netns/{HOST}"
+#: The port of the relay that carries outgoing TCP and DNS to the machine's network.
+EGRESS_PORT = 10253
+_LOOPBACK_CHAIN = "MK8S-LOOPBACK"
+_CLUSTER_SUBNETS = "10.64.0.0/11"
+#: The routing table that gives redirected packets a route.
+_TABLE = 100
+_TCP_RULE_PRIORITY = 40000
+_DNS_RULE_PRIORITY = 40001
+_DNS_PORT = 53
+
+T = TypeVar("T")
+_is_inside = False
+
+_CLONE_NEWNS = 0x20000
+_CLONE_NEWUSER = 0x10000000
+_MS_REC = 1 << 14
+_MS_SLAVE = 1 << 19
+#: System calls with the same numbers on every architecture.
+_SYS_OPEN_TREE = 428
+_SYS_MOVE_MOUNT = 429
+_AT_FDCWD = -100
+_OPEN_TREE_CLONE = 1
+_AT_RECURSIVE = 0x8000
+_OPEN_TREE_CLOEXEC = 0x80000
+_MOVE_MOUNT_F_EMPTY_PATH = 4
+_SUBORDINATE_IDS = (1 << 16) - 1
+_PR_CAP_AMBIENT = 47
+_PR_CAP_AMBIENT_RAISE = 2
+_CAPABILITY_VERSION = 0x20080522
+_MAX_CAPABILITIES = 64
+#: The fields of ``struct __user_cap_data_struct``, of which capget(2) fills two.
+_PERMITTED = 1
+_INHERITABLE = 2
+_CAPABILITY_FIELDS = 3
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class RootlessUnavailable(ClusterError):
+    """This host does not allow the user to create the namespaces for rootless mode. The message says why."""
+
+
+def inside(home: Home, work: Callable[[], T]) -> T:
+    """Run ``work`` in the cluster's user and mount namespaces, creating them if needed, and return its result or raise
+    its exception.
+
+    It runs in a fork, because entering a user namespace is irreversible. ``work`` starts in the machine's network;
+    see :func:`enter_host`. Raises RootlessUnavailable.
+    """
+    global _is_inside
+    if _is_inside:
+        return work()
+
+    def enter_and_work() -> T:
+        global _is_inside
+        _is_inside = True
+        try:
+            _enter(home)
+        except OSError as error:
+            raise RootlessUnavailable(_forbidden(error)) from None
+        return work()
+
+    return _run_in_fork(enter_and_work)
+
+
+def inside_host_network(home: Home, work: Callable[[], T]) -> T:
+    """Run ``work`` like :func:`inside`, but in the network namespace that holds the cluster's bridge."""
+
+    def enter_and_work() -> T:
+        enter_host()
+        return work()
+
+    return inside(home, enter_and_work)
+
+
+def in_host(work: Callable[[], T]) -> T:
+    """Run ``work`` in a fork in the bridge's network namespace. The caller must already be in the cluster's user
+    namespace.
+    """
+
+    def enter_and_work() -> T:
+        enter_host()
+        return work()
+
+    return _run_in_fork(enter_and_work)
+
+
+def is_reached_outside(endpoint: str) -> bool:
+    """Return whether an endpoint needs a port on the machine, and not only in the cluster's own network."""
+    return endpoint.startswith(("apiserver", "ingress")) or endpoint.endswith("/client")
+
+
+def choose_port(spec: Spec, endpoint: str, preferred: int) -> None:
+    """Assign a port to an endpoint inside the cluster's network, where only its other endpoints can conflict. An
+    earlier choice is kept.
+    """
+    others = {port for other, port in spec.ports.items() if other != endpoint}
+    if spec.ports.get(endpoint, preferred) in others or endpoint not in spec.ports:
+        spec.ports[endpoint] = next(port for port in range(preferred, 1 << 16) if port not in others)
+
+
+def enter_host() -> None:
+    netns.enter(_HOST_PATH)
+
+
+def _run_in_fork(work: Callable[[], T]) -> T:
+    """Run ``work`` in a child process, and return its result or raise its exception."""
+    reading, writing = os.pipe()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    with warnings.catch_warnings():
+        # Python 3.12 warns about forking with threads, which a test runner has. The child does not depend on them.
+        warnings.simplefilter("ignore", DeprecationWarning)
+        pid = os.fork()
+    if not pid:
+        _send_result(work, writing)
+    os.close(writing)
+    with open(reading, "rb") as pipe_end:
+        while True:
+            try:
+                pickled = pipe_end.read()
+                break
+            except KeyboardInterrupt:  # forward it to the child
+                os.kill(pid, signal.SIGINT)
+    os.waitpid(pid, 0)
+    if not pickled:
+        raise ClusterError("the helper process in the cluster's namespaces was killed")
+    result, error = pickle.loads(pickled)  # trusted: written by our own fork
+    if error is not None:
+        raise error
+    return result
+
+
+def _send_result(work: Callable[[], T], writing: int) -> None:
+    """In the child: run ``work``, write its pickled result and exception to the pipe ``writing``, and exit."""
+    os.setpgid(0, 0)  # or Ctrl-C would arrive twice: from the terminal and from the parent
+    result = None
+    error = None
+    try:
+        result = work()
+    except BaseException as raised:
+        error = raised
+        if not isinstance(raised, ClusterError | KeyboardInterrupt):
+            error.add_note("".join(traceback.format_exception(raised)))  # pickling drops the traceback
+    try:
+        sys.stdout.flush()
+        with open(writing, "wb") as pipe_end:
+            pickle.dump((result, error), pipe_end)
+    finally:
+        os._exit(0)
+
+
+# -- entering the namespaces --
+
+
+def search_path() -> str:
+    """Return ``PATH`` with the sbin folders, which hold iptables and which a plain user's often lacks."""
+    path = os.environ.get("PATH", os.defpath)
+    return path if {"/usr/sbin", "/sbin"} & set(path.split(":")) else f"{path}:/usr/sbin:/sbin"
+
+
+def probe() -> str:
+    """Create a cluster's namespaces in a child that exits at once. Returns why that failed, or empty."""
+
+    def attempt() -> str:
+        os.environ["PATH"] = search_path()
+        try:
+            _create_namespaces()
+        except RootlessUnavailable as error:
+            return str(error)
+        except OSError as error:
+            return _forbidden(error)
+        return ""
+
+    return _run_in_fork(attempt)
+
+
+def is_inside() -> bool:
+    return _is_inside
+
+
+def _forbidden(error: object, action: str = "make namespaces") -> str:
+    cause, fix = remedies.user_namespaces()
+    return f"this machine does not let users {action} ({error})" + (f"; fix: {fix}" if cause else "")
+
+
+def _enter(home: Home) -> None:
+    """Join the namespaces of one of the cluster's running processes, or else create new ones."""
+    os.environ["PATH"] = search_path()
+    folder = os.getcwd()
+    # Kubelets come last, because they may be in a node's own mount namespace.
+    for name in ("supervisor", "guard", "published", *home.processes_recorded()):
+        record = pidfile.load(home.run / f"{name}.pid")
+        if record and record.alive:
+            _join(record.pid)
+            break
+    else:
+        _create_namespaces()
+    os.chdir(folder)
+
+
+def _join(pid: int) -> None:
+    user_namespace = os.open(f"/proc/{pid}/ns/user", os.O_RDONLY)
+    mount_namespace = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
+    for descriptor, flag in ((user_namespace, _CLONE_NEWUSER), (mount_namespace, _CLONE_NEWNS)):
+        _check("enter the cluster's namespaces", _libc.setns(descriptor, flag))
+        os.close(descriptor)
+    raise_ambient_capabilities()
+
+
+def _create_namespaces() -> None:
+    """Create and enter the cluster's user and mount namespaces.
+
+    They get a private ``/run``, so that an ordinary user can create named network namespaces in it. Symlinks keep
+    the entries of the machine's ``/run`` reachable.
+    """
+    user = os.geteuid()
+    group = os.getegid()
+    mapper = _start_id_mapper(user, group)
+    _check("make a user namespace", _libc.unshare(_CLONE_NEWUSER | _CLONE_NEWNS))
+    if mapper:
+        mapper.communicate(b"\n")
+    if mapper is None or mapper.returncode:  # map only our own ids, which needs no helper
+        for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
+            Path("/proc/self", name).write_text(text)
+    raise_ambient_capabilities()
+    _check("mount", _libc.mount(b"", b"/", None, _MS_REC | _MS_SLAVE, None))
+    _mount_private_run()
+    _run_in_fork(_create_host_network)
+
+
+def _mount_private_run() -> None:
+    """Mount a tmpfs on ``/run``, with the machine's ``/run`` in ``/run/.host`` and links to its entries."""
+    user = os.geteuid()
+    group = os.getegid()
+    host = _libc.syscall(_SYS_OPEN_TREE, _AT_FDCWD, b"/run", _OPEN_TREE_CLONE | _AT_RECURSIVE | _OPEN_TREE_CLOEXEC)
+    _check("copy a mount", min(host, 0))
+    _check("mount a tmpfs", _libc.mount(b"tmpfs", b"/run", b"tmpfs", 0, f"mode=755,uid={user},gid={group}".encode()))
+    os.mkdir("/run/.host")
+    _check(
+        "move a mount", _libc.syscall(_SYS_MOVE_MOUNT, host, b"", _AT_FDCWD, b"/run/.host", _MOVE_MOUNT_F_EMPTY_PATH)
+    )
+    os.close(host)
+    for name in {*os.listdir("/run/.host")} - {"netns", "xtables.lock", "mk8s-subnets", "mk8s-nodes"}:
+        os.symlink(f".host/{name}", f"/run/{name}")
+    os.mkdir("/run/netns")
+
+
+def _start_id_mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
+    """Start the helper process that sets up the id mappings of the user namespace that we are about to create.
+
+    When it reads a line on its stdin, it maps the user to id 0 and the subordinate ids to 1 and up. Return None if
+    the user has no subordinate ids or ``newuidmap`` is missing.
+    """
+    ids = subordinate_ids(user)
+    if ids is None or shutil.which("newuidmap") is None:
+        return None
+    (users, user_count), (groups, group_count) = ids
+    script = "read go && newuidmap $0 0 $1 1 1 $2 $3 && newgidmap $0 0 $4 1 1 $5 $6"
+    words = map(str, (os.getpid(), user, users, user_count, group, groups, group_count))
+    pipe = subprocess.PIPE
+    null = subprocess.DEVNULL
+    return subprocess.Popen(["sh", "-c", script, *words], stdin=pipe, stdout=null, stderr=null)
+
+
+def subordinate_ids(user: int) -> list[tuple[int, int]] | None:
+    """Return the user's subordinate uid range and gid range, each as ``(first id, count)``.
+
+    Return None if either is missing or has fewer than 65535 ids.
+    """
+    with contextlib.suppress(KeyError, OSError, ValueError):
+        names = {str(user), pwd.getpwuid(user).pw_name}
+        return [_subordinate(file, names) for file in ("/etc/subuid", "/etc/subgid")]
+    return None
+
+
+def _subordinate(file: str, names: set[str]) -> tuple[int, int]:
+    """Return the user's ``(first id, count)`` from a subuid or subgid file. Raises KeyError if the range is too small
+    for images.
+    """
+    for line in Path(file).read_text().splitlines():
+        name, _, numbers = line.partition(":")
+        first, _, count = numbers.partition(":")
+        if name in names and int(count) >= _SUBORDINATE_IDS:
+            return int(first), _SUBORDINATE_IDS
+    raise KeyError(file)
+
+
+def raise_ambient_capabilities() -> None:
+    """Make our capabilities ambient, so that child processes keep them even if their uid is not 0."""
+    header = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0)
+    sets = (ctypes.c_uint32 * _CAPABILITY_FIELDS * 2)()
+    _check("read our capabilities", _libc.capget(header, sets))
+    for half in sets:
+        half[_INHERITABLE] = half[_PERMITTED]
+    _check("keep our capabilities", _libc.capset(header, sets))
+    for number in range(_MAX_CAPABILITIES):
+        if _libc.prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, number, 0, 0) != 0:
+            break
+
+
+def _check(action: str, result: int) -> None:
+    """Raise RootlessUnavailable if the C library call for ``action`` has returned an error."""
+    if result == 0:
+        return
+    number = ctypes.get_errno()
+    reached_namespace_limit = number == errno.ENOSPC
+    reason = "see /proc/sys/user" if reached_namespace_limit else os.strerror(number)
+    raise RootlessUnavailable(_forbidden(reason, action))
+
+
+def _create_host_network() -> None:
+    """Create and enter the network namespace that stands in for the host.
+
+    Outgoing TCP and DNS are redirected to a relay (``proxy/published``). Other traffic has no route.
+    """
+    try:
+        netns.enter_new(Path(_HOST_PATH))
+        with Rtnetlink() as netlink:
+            loopback = network.index_of(netlink, "lo")
+            netlink.set_up(loopback)
+            netlink.add_output_rule(_TABLE, _TCP_RULE_PRIORITY, socket.IPPROTO_TCP)
+            netlink.add_output_rule(_TABLE, _DNS_RULE_PRIORITY, socket.IPPROTO_UDP, _DNS_PORT)
+            netlink.put_route(Route(ip_network("0.0.0.0/0"), None, loopback, BOOT, table=_TABLE))
+        if network.has_iptables():
+            _redirect_by_iptables()
+        else:
+            _redirect_by_nftables(None)
+    except OSError as error:
+        raise RootlessUnavailable(f"no network can be made: {error.strerror}") from None
+    except ClusterError as error:
+        raise RootlessUnavailable(f"no network can be made: {str(error).splitlines()[-1]}") from None
+
+
+def _redirect_by_iptables() -> None:
+    external = f"! -d {_CLUSTER_SUBNETS} -m addrtype ! --dst-type LOCAL"
+    to_relay = f"-j REDIRECT --to-ports {EGRESS_PORT}"
+    rules = f"""*nat
+:{_LOOPBACK_CHAIN} - [0:0]
+-A PREROUTING -d {SERVICE_CIDR} -j RETURN
+-A PREROUTING {external} -p tcp {to_relay}
+-A PREROUTING {external} -p udp --dport 53 {to_relay}
+-A OUTPUT {external} -p tcp {to_relay}
+-A OUTPUT -p udp --dport 53 {to_relay}
+-A OUTPUT -d 127.0.0.0/8 -p tcp -j {_LOOPBACK_CHAIN}
+COMMIT
+"""
+    network.run(["iptables-restore"], rules)
+
+
+def _redirect_by_nftables(own_ports: list[int] | None) -> None:
+    """Write the egress redirect rules with nftables; with ``own_ports``, also those of :func:`share_loopback`."""
+    from minik8s.componentbase.linux import nftables as nft
+
+    loopback = "127.0.0.0/8"
+    to_relay = nft.redirect(EGRESS_PORT)
+    external = nft.daddr(_CLUSTER_SUBNETS, negate=True) + nft.daddr(loopback, negate=True)
+    tcp = nft.protocol("tcp")
+    dns = nft.protocol("udp", _DNS_PORT)
+    output = [external + tcp + to_relay, dns + to_relay]
+    if own_ports is not None:
+        output += [nft.protocol("tcp", port) + nft.ACCEPT for port in own_ports]
+        output.append(nft.daddr(loopback) + tcp + to_relay)
+    prerouting = [nft.daddr(SERVICE_CIDR) + nft.ACCEPT, external + tcp + to_relay, external + dns + to_relay]
+    with nft.Nftables() as netlink:
+        netlink.replace_table(
+            {
+                nft.Chain("mk8s-egress", "prerouting", nft.PREROUTING, nft.DSTNAT, "nat"): prerouting,
+                nft.Chain("mk8s-egress", "output", nft.OUTPUT, nft.DSTNAT, "nat"): output,
+            }
+        )
+
+
+def share_loopback(spec: Spec) -> None:
+    """Let the control plane reach the machine's 127.0.0.1 (a webhook under development), except on its own ports."""
+    ports = sorted({*spec.ports.values(), EGRESS_PORT})
+    if "layout" in spec.settings:  # the API server is on a node, and its port is published on the machine
+        ports.remove(spec.port("apiserver-0"))
+    if not spec.iptables:
+        with network.configuring():
+            _redirect_by_nftables(ports)
+        return
+    exempt_rules = "\n".join(f"-A {_LOOPBACK_CHAIN} -p tcp --dport {port} -j RETURN" for port in ports)
+    redirect_rule = f"-A {_LOOPBACK_CHAIN} -p tcp -j REDIRECT --to-ports {EGRESS_PORT}"
+    network.run(
+        ["iptables-restore", "--noflush"],
+        f"*nat\n:{_LOOPBACK_CHAIN} - [0:0]\n{exempt_rules}\n{redirect_rule}\nCOMMIT\n",
+    )
+
+
+# -- the plan ---------------------------------------------------------------------------------------------------------
+
+
+def place(plan: Plan, spec: Spec, home: Home) -> None:
+    """Adapt the processes in ``plan`` to rootless mode, in place.
+
+    Those that would use the host's network move to the cluster's ``host`` network namespace. The ``published``
+    process is added, which relays connections between that namespace and the machine's real network.
+    """
+    address = "0.0.0.0" if spec.settings.get("hosts") else "127.0.0.1"
+    health = spec.port("published")
+    forwards = [
+        f"tcp:127.0.0.1:{port}:{spec.node_address('gateway-0')}:{port}"
+        for port in (spec.port("ingress/http"), spec.port("ingress/https"))
+    ]
+    for member in spec.members:
+        port = spec.port(f"{member}/client")
+        forwards.append(f"tcp:127.0.0.1:{port}:127.0.0.1:{port}")
+    flags = flags_of(secure_port=health, network=_HOST_PATH, way_out=EGRESS_PORT)
+    if spec.nodes:
+        plan.identities.append(Identity("published", "system:kube-proxy", "proxy", spec.api_url()))
+        nodes = "|".join(spec.node_address(node) for node in spec.node_names)
+        flags += flags_of(kubeconfig=home.kubeconfigs / "published", nodes=nodes)
+    for number, process in enumerate(plan.processes):
+        if process.name == "published":  # keep the configured port mappings
+            publish_flag = next(flag for flag in process.flags if flag.startswith("--publish="))
+            forwards.insert(0, publish_flag.removeprefix("--publish="))
+        listens = f"{address}:{spec.port(process.name)}" if process.name in spec.api_names else ""
+        plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)
+    flags += flags_of(publish=",".join(filter(None, forwards)))
+    readyz = f"http://127.0.0.1:{health}/readyz"
+    plan.processes = [process for process in plan.processes if process.name != "published"]
+    # The API server reaches an external etcd through this process, so it cannot wait for the API server.
+    tier = API if "store-elsewhere" in spec.settings else REST
+    plan.processes.append(Process("published", "minik8s.proxy.published", flags, tier, readyz))

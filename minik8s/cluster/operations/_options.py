@@ -1,0 +1,34 @@
+"""The options of ``mk8s up``."""
+
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from minik8s.cluster.state.spec import Settings
+
+
+@dataclass
+class UpOptions:
+    """The options of ``mk8s up``. None keeps an existing cluster's value, or takes the default.
+
+    - ``settings`` override the stored settings key by key.
+    - ``parent`` is the home of a temporary cluster (:mod:`operations.temporary`), which avoids the standard ports.
+    - ``adopt_running`` adopts running processes of another version, even if their flags differ.
+    - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
+    - ``layout`` is ``kubeadm`` for nodes with their own files and a control plane in static pods.
+    - ``timeout`` is in seconds; None waits as long as there is progress.
+    """
+
+    name: str = "default"
+    nodes: int | None = None
+    etcd: int | None = None
+    apiservers: int | None = None
+    runtime: str | None = None
+    api_port: int | None = None
+    timeout: float | None = None
+    settings: Settings = field(default_factory=Settings)
+    parent: Path | None = None
+    endpoint: str | None = None
+    adopt_running: bool = False
+    hollow_nodes: int | None = None
+    upstream: dict[str, str] = field(default_factory=dict)
+    layout: str | None = None

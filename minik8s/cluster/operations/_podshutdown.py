@@ -1,0 +1,100 @@
+"""Has the kubelets stop their pods gracefully before ``down`` stops the kubelets.
+
+:mod:`kubelet.shutdown.server` describes the protocol.
+"""
+
+import asyncio
+import contextlib
+import socket
+from collections.abc import Iterator
+
+import orjson
+
+from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home, short_path
+
+#: Seconds beyond the grace period after which a kubelet counts as hung.
+_SLACK = 15.0
+_NAMES_SHOWN = 3
+_READ_BYTES = 1 << 16
+
+
+@contextlib.contextmanager
+def pods_stopped(home: Home, nodes: list[str], grace: float, progress: Progress) -> Iterator[None]:
+    """Stop the pods of these nodes within ``grace`` seconds, and keep them stopped while the block runs.
+
+    Ctrl-C ends the wait, and the block still runs.
+    """
+    with contextlib.ExitStack() as stack:
+        connections = {}
+        for node in nodes:
+            connection = stack.enter_context(socket.socket(socket.AF_UNIX))
+            connection.setblocking(False)
+            try:
+                with short_path(home.shutdown_socket(node)) as path:
+                    connection.connect(path)
+                connection.sendall(orjson.dumps({"grace": grace}) + b"\n")
+                connections[node] = connection
+            except OSError:  # it is down, upstream's, or of an older release
+                if any(home.node(node).glob("pods/*")) and control.supervisor_alive(home):
+                    progress.note(f"the kubelet of {node} cannot be asked to stop its pods: they get no SIGTERM")
+        try:
+            asyncio.run(_Shutdown(grace, progress).wait(connections))
+        except KeyboardInterrupt:
+            progress.note("interrupted: killing the remaining pods")
+        yield
+
+
+class _Shutdown:
+    """Follows the kubelets' replies, and shows which pods remain."""
+
+    def __init__(self, grace: float, progress: Progress) -> None:
+        self._grace = grace
+        self._progress = progress
+        self._running: dict[str, list[str]] = {}  # node -> pods
+        self._seen: set[str] = set()
+        self._killed: set[str] = set()
+
+    async def wait(self, connections: dict[str, socket.socket]) -> None:
+        async with self._progress.spinning("stopping pods"):
+            await asyncio.gather(*(self._follow(node, connection) for node, connection in connections.items()))
+        if self._seen:
+            self._progress.done(f"stopped {_count(self._seen)}")
+        if self._killed:
+            self._progress.note(f"killed {_count(self._killed)} that did not exit in time: {_abbreviate(self._killed)}")
+
+    async def _follow(self, node: str, connection: socket.socket) -> None:
+        try:
+            async with asyncio.timeout(self._grace + _SLACK):
+                await self._read_replies(node, connection)
+        except OSError:  # includes the timeout
+            self._killed.update(self._running.pop(node, ()))
+            self._progress.note(f"the kubelet of {node} did not finish stopping its pods: the rest are killed")
+
+    async def _read_replies(self, node: str, connection: socket.socket) -> None:
+        pending = b""
+        while data := await asyncio.get_running_loop().sock_recv(connection, _READ_BYTES):
+            *lines, pending = (pending + data).split(b"\n")
+            for reply in map(orjson.loads, lines):
+                self._running[node] = reply["running"]
+                self._seen.update(reply["running"])
+                self._killed.update(reply["killed"])
+                self._show_remaining()
+                if not reply["running"]:
+                    return
+        raise ConnectionResetError
+
+    def _show_remaining(self) -> None:
+        remaining = set[str]().union(*self._running.values())
+        if remaining:
+            limit = f"up to {self._grace:g} s; Ctrl-C kills them"
+            self._progress.update(f"waiting for {_count(remaining)} to stop ({limit}): {_abbreviate(remaining)}")
+
+
+def _count(pods: set[str]) -> str:
+    return f"{len(pods)} pod{'' if len(pods) == 1 else 's'}"
+
+
+def _abbreviate(pods: set[str]) -> str:
+    return ", ".join(sorted(pods)[:_NAMES_SHOWN]) + (", ..." if len(pods) > _NAMES_SHOWN else "")

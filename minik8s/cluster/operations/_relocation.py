@@ -1,0 +1,182 @@
+"""Makes a cluster whose directory was copied or moved independent of its former place. These are steps of ``up``.
+
+:func:`claim` drops what belongs to the original. Then the cluster gets a subnet and ports, and :func:`update_store`
+writes them and the new path into the stored objects. Between the two, the file ``relocating`` exists, so the next
+``up`` finishes after a crash.
+"""
+
+import os
+import socket
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import ports
+from minik8s.cluster.planning import federation
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import origin
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import statefile
+
+#: Holds the former path; it is empty if that is unknown.
+_PENDING = "relocating"
+#: The records of running containers: their pids, network attachments and sockets.
+_RUNTIME_STATE = ("containerd", "nodes/*/native", "nodes/*/docker", "nodes/*/upstream")
+
+
+def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
+    """Detach an existing directory from the place where it last ran, if that is another. Changes and saves ``spec``."""
+    former = origin.former(home.path)
+    if not former:
+        if spec and not (home.path / origin.LOCATION).exists():
+            _adopt_unrecorded(home, spec)
+        if spec is None and any(home.path.glob("etcd/*")) and not home.processes_recorded():
+            begin(home)  # cluster.json was lost, so the subnet and the ports may change
+        return
+    is_copy = bool(origin.original(home.path))
+    if spec and "layout" in spec.settings:  # its store and its nodes' files name the former path and subnet
+        raise ClusterError(
+            f"{home.path} has --layout kubeadm, and runs only in {former}, where it was made: put it there, "
+            f"or delete it with mk8s down --name {home.name} --purge"
+        )
+    if is_copy and spec:
+        _refuse_shared_state(home, spec, former)
+    progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
+    if is_copy:
+        _forget_processes(home)
+    elif home.processes_recorded():
+        from minik8s.cluster.operations.down import take_down
+
+        take_down(home, progress, purge=False)  # whatever still runs uses the former paths
+    if spec:
+        _detach(home, spec, progress, is_copy=is_copy)
+        if "joined" not in spec.settings:
+            begin(home, former)
+    record_location(home, durable=True)
+
+
+def record_location(home: Home, *, durable: bool = False) -> None:
+    content = os.fsencode(os.path.realpath(home.path)) + b"\n"
+    file = home.path / origin.LOCATION
+    if not file.exists() or file.read_bytes() != content:
+        statefile.write(file, content, durable=durable)
+
+
+def begin(home: Home, former: str = "") -> None:
+    """Record that the stored objects must be updated before the store starts again."""
+    if not is_pending(home):
+        statefile.write(home.path / _PENDING, os.fsencode(former))
+
+
+def is_pending(home: Home) -> bool:
+    return (home.path / _PENDING).exists()
+
+
+def original_spec(home: Home) -> Spec | None:
+    """Return the spec of the cluster that ``home`` was just copied from, whose subnet and ports it must not take."""
+    former = _former(home) if is_pending(home) else ""
+    try:
+        return Spec.load(Home.at(former)) if former else None
+    except (ClusterError, OSError):
+        return None
+
+
+def update_store(home: Home, spec: Spec, progress: Progress) -> None:
+    """Bring the stopped store in line with the cluster's directory, subnet and peer ports."""
+    has_only_local_members = spec.members and "store" not in spec.settings
+    if has_only_local_members:
+        _rewrite_store(home, spec, progress)
+    (home.path / _PENDING).unlink()
+    statefile.sync(home.path)
+
+
+def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
+    from minik8s.cluster.operations import _datadirs, _localize, repair
+
+    if not any(_datadirs.has_data(home.etcd(member)) for member in spec.members):
+        return
+    contents = repair.newest_of_quorum(home, spec)
+    changes = _localize.changes(contents.values, spec, home, _former(home))
+    has_peers = len(contents.peers) > 1 or len(spec.members) > 1
+    peers_changed = has_peers and contents.peers != sorted(_datadirs.peer_urls(spec).values())
+    if changes or peers_changed:
+        aside = _datadirs.rebuild(home, spec, contents.source, changes, rewinds=False)
+        progress.done(f"updated the store for this folder, subnet and ports; the previous one is kept in {aside}")
+
+
+def _former(home: Home) -> str:
+    return os.fsdecode((home.path / _PENDING).read_bytes())
+
+
+def _adopt_unrecorded(home: Home, spec: Spec) -> None:
+    """Prepare a directory of an earlier version, which may have been copied or moved without a trace."""
+    spec.name = home.name
+    is_stopped = not home.processes_recorded()
+    if is_stopped and "joined" not in spec.settings and any(home.path.glob("nodes/*/local-volumes/*")):
+        begin(home)  # the volumes' stored paths show whether it was moved
+
+
+def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
+    if "joined" in spec.settings:
+        shared = "node of a cluster on another machine"
+    elif not spec.members:
+        shared = "external etcd"
+    else:
+        return
+    raise ClusterError(
+        f"{home.path} is a copy of {original}, and both would be using the same {shared}: "
+        "use the original, or move it away while it is stopped"
+    )
+
+
+def _forget_processes(home: Home) -> None:
+    """Delete the records of the original's processes and containers, without acting on them."""
+    from minik8s.cluster.operations.down import remove_folder
+
+    if home.processes_recorded():
+        for pattern in _RUNTIME_STATE:
+            for directory in home.path.glob(pattern):
+                remove_folder(directory)
+    for file in (*home.run.glob("*.pid"), home.run / "session"):
+        file.unlink(missing_ok=True)
+
+
+def _detach(home: Home, spec: Spec, progress: Progress, *, is_copy: bool) -> None:
+    spec.name = home.name
+    settings = spec.settings
+    is_on_another_machine = "store" in settings and not _is_local(settings["store"])
+    if "machines" in settings and (is_copy or is_on_another_machine):
+        settings.pop("machines", None)
+        settings.pop("wireguard", None)
+        settings.pop("store", None)
+        progress.note("the machines that joined stay with the original; here their nodes become NotReady")
+    if is_copy:
+        _republish(spec, progress)
+        _suspend_federation(home, progress)
+    spec.save(home)
+
+
+def _is_local(address: str) -> bool:
+    with socket.socket() as probe:
+        try:
+            probe.bind((address, 0))
+        except OSError:
+            return False
+    return True
+
+
+def _republish(spec: Spec, progress: Progress) -> None:
+    """Move the published ports, which the original needs."""
+    published = spec.settings.get("published", [])
+    taken = {port for _, _, port, _, _ in published}
+    for index, (protocol, address, port, node, target) in enumerate(published):
+        new_port = ports.choose(port, taken)
+        taken.add(new_port)
+        published[index] = [protocol, address, new_port, node, target]
+        progress.note(f"host port {port} is the original's: port {target} of {node} is published on {new_port}")
+
+
+def _suspend_federation(home: Home, progress: Progress) -> None:
+    marker = home.path / federation.MARKER
+    if marker.exists():
+        suspended = marker.rename(marker.with_suffix(".suspended"))
+        progress.note(f"the original manages the federation's members; for this hub to do so: mv {suspended} {marker}")

@@ -1,0 +1,120 @@
+"""Manages a cluster's images, in the native runtime's store, its containerd or the Docker engine.
+
+``python -m minik8s.kubelet.images`` does the work. This module selects the store, and exports images from the user's
+engine with ``docker save`` or ``podman save``, like ``kind load docker-image``.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.processes import control
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+ENGINES = ("docker", "podman")
+
+
+def store_flags(home: Home) -> list[str]:
+    """Return the flags that point ``minik8s.kubelet.images`` at this cluster's image store."""
+    if not home.exists():
+        raise ClusterError(f"there is no cluster {home.name}: mk8s up makes one")
+    spec = Spec.load(home)
+    if spec.runtime == "native":
+        return [f"--store={home.path / 'nodes' / '.images'}"]
+    return [f"--engine={spec.runtime_endpoint(home)}"]
+
+
+def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
+    """Run ``minik8s.kubelet.images`` on the cluster's image stores, with inherited output. Return its exit code.
+
+    There is one store, and one more for each node with upstream's kubelet.
+    """
+    default_store = store_flags(home)
+    spec = Spec.load(home)
+    if "upstream" not in spec.settings:
+        return _run_on(home, default_store, arguments, stdin)
+    from minik8s.cluster.planning._upstream import selection
+
+    nodes = selection.nodes_with(spec, "kubelet")
+    stores = {f"on {node}:": [f"--engine={selection.runtime_endpoint(home, node)}"] for node in nodes}
+    if not nodes or nodes != spec.node_names:
+        stores["on the other nodes:"] = default_store
+    if len(stores) == 1:
+        [store] = stores.values()
+        return _run_on(home, store, arguments, stdin)
+    with tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
+        if arguments[-1] == "/dev/stdin":  # it can be read only once
+            with open(0 if stdin is None else stdin, "rb", closefd=False) as source:
+                shutil.copyfileobj(source, copy)
+            copy.flush()
+            arguments = (*arguments[:-1], copy.name)
+        codes = []
+        for heading, store in stores.items():
+            print(heading)
+            codes.append(_run_on(home, store, arguments, None))
+    return max(codes)
+
+
+def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int | None) -> int:
+    sys.stdout.flush()
+    command = [sys.executable, "-P", "-m", "minik8s.kubelet.images", *store, *arguments]
+
+    def work() -> int:
+        return subprocess.run(command, stdin=stdin, env=control.environment(), check=False).returncode
+
+    if not Spec.load(home).rootless:
+        return work()
+    from minik8s.cluster.host.networking import rootless
+
+    return rootless.inside(home, work)
+
+
+def can_only_be_a_file(source: str) -> bool:
+    """Return whether the argument looks like a file path and cannot be an image name."""
+    return source.startswith(("-", ".", "/")) or source.endswith((".tar", ".gz", ".tgz", ".zst"))
+
+
+def load(home: Home, source: str, tag: str = "") -> int:
+    """Load an image into the cluster and return an exit code.
+
+    ``source`` is an archive, an OCI layout directory, ``-`` for standard input, or an image name in Docker or Podman.
+    """
+    tag_flags = [f"--tag={tag}"] if tag else []
+    if source == "-":
+        return run(home, "load", *tag_flags, "--", "/dev/stdin")
+    if os.path.exists(source):
+        return run(home, "load", *tag_flags, "--", os.path.abspath(source))
+    if can_only_be_a_file(source):
+        raise ClusterError(f"{source}: there is no such file")
+    engine = _engine_with(source)
+    spec = Spec.load(home)
+    if engine == spec.runtime and not tag and "upstream" not in spec.settings:
+        print(f"{source}: the cluster's nodes use this engine and have it already")
+        return 0
+    with subprocess.Popen([engine, "save", source], stdout=subprocess.PIPE) as saving:
+        assert saving.stdout is not None
+        code = run(home, "load", *tag_flags, "--", "/dev/stdin", stdin=saving.stdout.fileno())
+        saving.stdout.close()  # or it would block forever on a reader that has exited
+        return code or saving.wait()
+
+
+def _engine_with(name: str) -> str:
+    """Return the first local container engine that has the image. Raises ClusterError if none does."""
+    refusals = []
+    for engine in ENGINES:
+        if shutil.which(engine) is None:
+            continue
+        inspection = subprocess.run([engine, "image", "inspect", name], capture_output=True, text=True, check=False)
+        if inspection.returncode == 0:
+            return engine
+        errors = inspection.stderr.strip().splitlines() or ["nothing"]
+        refusals.append(f"{engine} says: {errors[-1]}")
+    if not refusals:
+        raise ClusterError(
+            f"{name}: there is no such file, and neither docker nor podman is installed to look for an image"
+        )
+    raise ClusterError(f"{name}: there is no such file or image; {'; '.join(refusals)}")

@@ -1,0 +1,225 @@
+"""``mk8s join``: adds this host as a node to a cluster on another host; ``mk8s down`` leaves it. Upstream: ``kubeadm
+join``.
+"""
+
+import asyncio
+import contextlib
+import re
+import socket
+import time
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from minik8s.apimachinery import names as naming
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.machines import routing, wireguard
+from minik8s.cluster.operations import _relocation
+from minik8s.cluster.planning import joined
+from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import statefile, system
+
+_RESERVED_NAMES = re.compile(r"node-\d+")
+
+
+@dataclass
+class JoinOptions:
+    """The options of ``mk8s join``.
+
+    ``pins`` are the ``--discovery-token-ca-cert-hash`` values, one of which the cluster's CA must match. With a
+    ``certificate_key``, the host joins as a control plane.
+    """
+
+    name: str
+    server: str
+    token: str
+    pins: list[str]
+    node: str
+    timeout: float = 120.0
+    certificate_key: str = ""
+
+
+def join(options: JoinOptions, progress: Progress) -> Spec:
+    """Join a cluster and wait until the node is Ready. A failure before any process starts leaves nothing behind."""
+    if not system.LINUX:
+        raise ClusterError(system.NO_CONTAINERS)
+    if obstacle := network.netns_error() or network.missing_program():
+        raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {obstacle}")
+    if errors := naming.dns1123_subdomain(options.node) or naming.label_value(options.node):
+        raise ClusterError(f"{options.node!r} cannot be a node's name: {errors[0]}")
+    if _RESERVED_NAMES.fullmatch(options.node):
+        raise ClusterError(
+            f"names like {options.node} are reserved for the first machine's nodes: choose another --node-name"
+        )
+    home = Home(options.name)
+    with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+        if home.exists():
+            raise ClusterError(
+                f"this machine has a cluster {options.name} already: choose another --name, or mk8s down --purge"
+            )
+        if routing.is_node():
+            raise ClusterError("this machine is a node of some cluster already: it has the bridge cbr0")
+        from minik8s.cluster.machines import bootstrap, discovery
+
+        server, first = _resolve_server(options.server)
+        authority = discovery.find(server, options.token, options.pins)
+        progress.done(f"found the cluster at {server}: its CA and the token are verified")
+        home.create()
+        try:
+            _relocation.record_location(home)  # or the cluster's CA and API port could make it look like a copy
+            statefile.write(home.pki / "ca.crt", authority, mode=0o644)
+            target = bootstrap.JoinTarget(server, first, options.node)
+            spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
+        except BaseException:
+            _remove_home(home)
+            raise
+        progress.done(f"registered this machine as node {options.node}")
+        start(home, spec, progress, options.timeout)
+    return spec
+
+
+def _remove_home(home: Home) -> None:
+    from minik8s.cluster.operations import down
+
+    down.remove_folder(home.path)
+
+
+def _resolve_server(argument: str) -> tuple[str, str]:
+    """Resolve a server argument to the API server's URL and IPv4 address."""
+    server = argument if "://" in argument else f"https://{argument}"
+    try:
+        parts = urlsplit(server)
+        host = parts.hostname
+        port = parts.port or 6443
+        _family, _type, _protocol, _name, sockaddr = socket.getaddrinfo(host, port, socket.AF_INET, socket.SOCK_STREAM)[
+            0
+        ]
+    except (ValueError, OSError) as error:
+        raise ClusterError(f"{argument}: {error}") from None
+    if parts.scheme != "https" or not host:
+        raise ClusterError(f"{argument}: want https://ADDRESS:PORT")
+    return f"https://{host}:{port}", str(sockaddr[0])
+
+
+def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_running: bool = False) -> None:
+    """Start this host's missing processes and wait until its node is Ready.
+
+    With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
+    """
+    from minik8s.cluster.machines.supervisor import MODULE
+
+    _relocation.claim(home, spec, progress)
+    _relocation.record_location(home)
+    joined.repair_credentials(spec, home)
+    network.enable_forwarding()
+    [node] = spec.node_names
+    if "wireguard" in spec.settings["joined"]:  # the kubelet listens on the WireGuard address
+        wireguard.ensure(spec, home, wireguard.spoke_interface(spec))
+    home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
+    child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)
+    control.await_supervisor(home, child)
+    if joined.is_control_plane(spec):
+        joined.ensure_certificates(spec, home)
+        joined.write_kubeconfigs(spec, home)
+    control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
+    if joined.is_control_plane(spec) and "votes" not in spec.settings["joined"]:
+        _promote_member(home, spec, progress)
+    asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
+    if not adopt_running:  # an upgrade may be the fix for unhealthy processes
+        asyncio.run(_await_processes(home, spec, timeout))
+    ports.release()
+    progress.done(f"node {node} is Ready")
+
+
+def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
+    from minik8s.cluster.machines import store
+
+    settings = spec.settings["joined"]
+    voters = asyncio.run(store.promote(home, settings["store"], joined.peer_url(spec)))
+    settings["votes"] = True
+    spec.save(home)
+    progress.done(f"the store has {voters} members")
+    if voters == 2:
+        progress.note("with two members, the store stops if either fails: join a third control plane")
+
+
+async def _await_ready(home: Home, node: str, began: float, timeout: float) -> None:
+    """Wait until the Node is Ready and its Lease was renewed after ``began``, which proves that the new kubelet is
+    running.
+    """
+    from minik8s.apimachinery.meta import parse_time
+    from minik8s.cluster.operations.readiness import is_ready
+    from minik8s.kubeclient import ApiError, Client, Config, TransportError
+
+    async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-join") as client:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                while True:
+                    with contextlib.suppress(ApiError, TransportError):
+                        lease = await client.resource("coordination.k8s.io/v1", "leases").get(node, "kube-node-lease")
+                        fresh = parse_time(lease["spec"]["renewTime"]) >= began
+                        if fresh and is_ready(await client.resource("v1", "nodes").get(node)):
+                            return
+                    await asyncio.sleep(0.1)
+    raise ClusterError(f"node {node} is not Ready after {timeout:g} s; see {home.logs}")
+
+
+async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
+    """Wait until all of this host's processes are healthy. A Node is Ready without its proxy, but then has no DNS or
+    Services.
+    """
+    from minik8s.cluster.operations.readiness import all_healthy, describe_unhealthy
+
+    plan = joined.plan(spec, home)
+    try:
+        async with asyncio.timeout(timeout):
+            await all_healthy(home, plan.processes)
+    except TimeoutError:
+        raise ClusterError(await describe_unhealthy(home, plan, timeout)) from None
+
+
+async def leave_store(home: Home) -> None:
+    """Remove this host's member from the etcd cluster, if the host is a control plane."""
+    from minik8s.cluster.machines import store
+    from minik8s.kubeclient import ApiError, TransportError
+
+    spec = Spec.load(home)
+    if joined.is_control_plane(spec):
+        [node] = spec.node_names
+        # A learner cannot serve this request, so use the member that added it.
+        is_voter = "votes" in spec.settings["joined"]
+        client_port = spec.port(f"etcd-{node}/client")
+        store_url = f"https://127.0.0.1:{client_port}" if is_voter else spec.settings["joined"]["store"]
+        try:
+            await store.remove(home, store_url, node, joined.peer_url(spec))
+        except (ApiError, TransportError) as error:
+            raise ClusterError(f"cannot remove this machine's store member: {error or type(error).__name__}") from None
+
+
+async def check_reachable(home: Home) -> None:
+    """Raise ClusterError unless this host can still patch its Node, which it needs in order to leave."""
+    await _annotate_node(home, {})
+
+
+async def request_node_deletion(home: Home) -> None:
+    """Annotate this host's Node as leaving, so that the agent on the host that created the cluster deletes it."""
+    from minik8s.cluster.machines.agent import LEAVES
+
+    await _annotate_node(home, {LEAVES: "true"})
+
+
+async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
+    from minik8s.kubeclient import ApiError, Client, Config, TransportError
+
+    [node] = Spec.load(home).node_names
+    try:
+        async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-down", timeout=5.0) as client:
+            await client.resource("v1", "nodes").patch(node, {"metadata": {"annotations": annotations}})
+    except (ApiError, TransportError) as error:
+        raise ClusterError(
+            f"cannot tell the first machine that {node} leaves ({error or type(error).__name__}): "
+            f"run mk8s node remove {node} there"
+        ) from None

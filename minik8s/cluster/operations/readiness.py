@@ -1,0 +1,260 @@
+"""Waits until a started cluster is usable, and explains why if it does not get there."""
+
+import asyncio
+import time
+from collections.abc import Container
+from typing import TYPE_CHECKING, Any
+
+from minik8s.apimachinery.hollow import LABEL
+from minik8s.cluster import ClusterError
+from minik8s.cluster.deadline import Deadline
+from minik8s.cluster.host.networking import network
+from minik8s.cluster.operations._storewatch import StoreWatch
+from minik8s.cluster.planning.parts import Plan, Process
+from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import failure, pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+if TYPE_CHECKING:
+    from minik8s.kubeclient import Client
+
+#: A process that is restarted this often while ``up`` waits will not recover by itself.
+_MAX_RESTARTS = 3
+#: Seconds for one health request while starting. A slow answer is still an answer, and a retry would only add load.
+_REQUEST_TIMEOUT = 60.0
+
+
+def await_usable(
+    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], timeout: float | None, progress: Progress
+) -> None:
+    """Wait until the API server, the nodes and all processes are ready.
+
+    A node's Lease must have been renewed since the Unix time ``began``, unless its kubelet is in ``alive``, the
+    processes that were already running. Raises ClusterError after ``timeout`` seconds or, if that is None, when
+    progress stalls.
+    """
+    asyncio.run(_await_usable(spec, home, plan_, began, alive, Deadline(timeout), progress))
+
+
+async def _await_usable(
+    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], deadline: Deadline, progress: Progress
+) -> None:
+    """Run the stages of the wait, together with the tasks that end it early with a diagnosis."""
+    from minik8s.kubeclient import Client, Config
+
+    async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-up") as client:
+        store = StoreWatch(spec, home, progress)
+        tasks = [
+            asyncio.create_task(
+                _await_stages(spec, home, plan_, began, alive, client, deadline, progress, store.damaged)
+            ),
+            asyncio.create_task(store.fail_on_corrupt_object(deadline)),
+            asyncio.create_task(_fail_on_crash_loop(home, plan_, store)),
+            asyncio.create_task(_fail_on_deadline(spec, home, plan_, deadline)),
+        ]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            next(task for task in tasks if task in done).result()
+        except ClusterError as error:
+            raise await store.explained(error) from None
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+        if "layout" in spec.settings:
+            from minik8s.cluster.providers._kubeadm import addons
+
+            await addons.await_pods(spec, client, began, alive, deadline, progress)
+
+
+async def _await_stages(
+    spec: Spec,
+    home: Home,
+    plan_: Plan,
+    began: float,
+    alive: set[str],
+    client: "Client",
+    deadline: Deadline,
+    progress: Progress,
+    excused: Container[str],
+) -> None:
+    async with progress.spinning("waiting for the API server"):
+        await _api_ready(client)
+    deadline.extend()
+    progress.done(f"the API server answers at {client.config.server}")
+    if any(process.program for process in plan_.processes if process.name in spec.api_names):
+        from minik8s.cluster.operations import _switching as switching
+
+        await switching.create_additions(spec, client)
+    if "layout" in spec.settings:
+        from minik8s.cluster.providers._kubeadm import addons
+
+        await addons.install(spec, home, client, progress)
+    async with progress.spinning("waiting for the nodes"):
+        nodes = await _nodes_ready(spec, client, began, alive, deadline)
+    if spec.bridged:
+        network.sync_routes(spec, nodes)
+    if count := len(spec.node_names):
+        progress.done("node is Ready" if count == 1 else f"{count} nodes are Ready")
+    if "hollow" in spec.settings:
+        from minik8s.cluster.operations import hollow
+
+        await hollow.await_nodes(spec, home, plan_, client, deadline, progress)
+    async with progress.spinning("waiting for the last processes"):
+        await all_healthy(home, plan_.processes, deadline, excused)
+
+
+def _poll_interval(began: float, shortest: float) -> float:
+    """Return a poll interval that grows with the elapsed time, because polls take CPU from a slow start-up."""
+    return min(max(shortest, (time.monotonic() - began) / 50), 5.0)
+
+
+async def _api_ready(client: "Client") -> None:
+    from minik8s.kubeclient import ApiError, TransportError
+
+    began = time.monotonic()
+    while True:
+        try:
+            await client.request("GET", "/readyz", timeout=_REQUEST_TIMEOUT)
+            return
+        except (ApiError, TransportError):
+            await asyncio.sleep(_poll_interval(began, 0.02))
+
+
+async def _nodes_ready(
+    spec: Spec, client: "Client", began: float, alive: set[str], deadline: Deadline
+) -> list[dict[str, Any]]:
+    """Wait until all nodes are Ready with a live kubelet and the default ServiceAccount exists. Return the Nodes."""
+    from minik8s.kubeclient import InformerFactory
+
+    informers = InformerFactory(client)
+    nodes = informers.informer("v1", "nodes", label_selector=f"!{LABEL}")  # hollow nodes have a stage of their own
+    leases = informers.informer("coordination.k8s.io/v1", "leases", namespace="kube-node-lease")
+    accounts = informers.informer("v1", "serviceaccounts", namespace="default")
+    changed = asyncio.Event()
+    for informer in (nodes, leases, accounts):
+        informer.on_any(lambda _: changed.set())
+
+    def ready(name: str) -> bool:
+        node = nodes.get(name)
+        if node is None or not is_ready(node) or (spec.bridged and not node.get("spec", {}).get("podCIDR")):
+            return False
+        # After a resume the stored Node is still Ready, so check that its Lease is fresh.
+        lease = leases.get(f"kube-node-lease/{name}")
+        renewed = _unix_time((lease or {}).get("spec", {}).get("renewTime", ""))
+        return f"kubelet-{name}" in alive or renewed >= began
+
+    running = asyncio.create_task(informers.run())
+    try:
+        while not (accounts.get("default/default") and all(ready(name) for name in spec.node_names)):
+            await changed.wait()
+            changed.clear()
+            deadline.observe(*filter(ready, spec.node_names))
+        return nodes.list()
+    finally:
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+
+
+def is_ready(node: dict[str, Any]) -> bool:
+    conditions = node.get("status", {}).get("conditions") or []
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
+
+
+def _unix_time(micro_time: str) -> float:
+    from datetime import datetime
+
+    return datetime.fromisoformat(micro_time).timestamp() if micro_time else 0.0
+
+
+async def all_healthy(
+    home: Home, processes: list[Process], deadline: Deadline | None = None, excused: Container[str] = ()
+) -> None:
+    """Poll each process's health endpoint until it has succeeded once, or its name is in ``excused``.
+
+    Each process that becomes healthy counts as progress for ``deadline``, which the caller enforces.
+    """
+    from minik8s.cluster.processes.health import HealthClient
+
+    health = HealthClient(home)
+    waiting = processes
+    began = time.monotonic()
+    while True:
+        answers = await asyncio.gather(*(health.ask(process, _REQUEST_TIMEOUT) for process in waiting))
+        waiting = [
+            process
+            for process, answer in zip(waiting, answers, strict=True)
+            if answer != "ok" and process.name not in excused
+        ]
+        if deadline:
+            deadline.observe(len(waiting))
+        if not waiting:
+            return
+        await asyncio.sleep(_poll_interval(began, 0.05))
+
+
+async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> None:
+    """Raise ClusterError when a process keeps exiting, or nothing supervises the cluster any more.
+
+    Reads pid files instead of asking the supervisor, which may be too busy to answer.
+    """
+    before: dict[str, int] = {}
+    began = time.monotonic()
+    while True:
+        for name in home.processes_recorded():
+            record = pidfile.load(home.run / f"{name}.pid")
+            if record is None:
+                continue
+            restarts = record.restarts - before.setdefault(name, record.restarts)
+            if restarts > 1 and await store.is_dispensable(name):
+                continue
+            if restarts >= _MAX_RESTARTS:
+                raise ClusterError(
+                    f"{name} keeps crashing (it {record.last_exit}); its log, {home.log(name)}, ends with:\n"
+                    + failure.log_tail(home, name)
+                )
+        if not control.guard_alive(home) and not control.supervisor_alive(home):
+            raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")
+        await asyncio.sleep(_poll_interval(began, 0.5))
+        unrecorded = [process.name for process in plan_.processes if not (home.run / f"{process.name}.pid").exists()]
+        if unrecorded and failure.disk_hint(home):
+            raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
+
+
+async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadline) -> None:
+    """Raise ClusterError, naming the unhealthy processes, when the deadline expires.
+
+    Meanwhile, count it as progress whenever a process's peak memory grows by a megabyte. Start-up is mostly
+    importing and filling caches, so memory grows in a process that is starting, but not in one that idles, retries
+    or spins.
+    """
+    from minik8s.cluster.processes.health import peak_memory
+
+    began = time.monotonic()
+    while not deadline.expired:
+        await asyncio.sleep(min(0.5, deadline.timeout) if deadline.timeout else _poll_interval(began, 0.5))
+        for name in home.processes_recorded():
+            if record := pidfile.load(home.run / f"{name}.pid"):
+                deadline.observe((name, peak_memory(record.pid) >> 20))
+    lines = (await describe_unhealthy(home, plan_, deadline), network.firewall_error(spec))
+    raise ClusterError("\n".join(filter(None, lines)))
+
+
+async def describe_unhealthy(home: Home, plan_: Plan, timeout: float | Deadline) -> str:
+    """Describe the processes that are unhealthy after a timeout."""
+    from minik8s.cluster.processes.health import HealthClient
+
+    health = HealthClient(home)
+    answers = await asyncio.gather(*(health.ask(process) for process in plan_.processes))
+    unhealthy = [
+        f"{process.name}: {answer}" for process, answer in zip(plan_.processes, answers, strict=True) if answer != "ok"
+    ]
+    details = (
+        "; ".join(unhealthy)
+        if unhealthy
+        else "every process is healthy, but a node or the default ServiceAccount is missing"
+    )
+    after = timeout if isinstance(timeout, Deadline) else f"{timeout:g} s"
+    return f"the cluster is not usable after {after} ({details}); see the logs in {home.logs}"

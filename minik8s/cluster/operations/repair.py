@@ -1,0 +1,464 @@
+"""Finds what is damaged in a cluster's store, says how to repair it, and does so: ``mk8s store``.
+
+Every repair is the same operation: stop the members, give them all the data of one source, and start them again if the
+cluster is running. The previous data is kept in the cluster's ``replaced`` directory.
+"""
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import orjson
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import _datadirs, _livestore, _localize, _rejoin, snapshots
+from minik8s.cluster.operations._datadirs import Contents, DamagedStore
+from minik8s.cluster.planning import joined
+from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import disk, failure, origin, pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+_ROOT = "/registry/"
+#: Keys whose values are not objects.
+_NOT_OBJECTS = ("/registry/masterleases/", "/registry/ranges/")
+#: The start of an object that is encrypted, or in protobuf.
+_OPAQUE = b"k8s"
+_WAITING = "waiting for another mk8s command on this cluster to finish"
+_LISTED_KEYS = 10
+_START_TIMEOUT = 120.0
+_POLL_INTERVAL = 0.1
+
+
+@dataclass
+class Report:
+    """The state of the store members on this machine.
+
+    - ``readable`` has the contents of each member whose database can be read.
+    - ``damaged`` says why a member is unusable.
+    - ``corrupt`` are the keys that no sound member can decode.
+    """
+
+    members: list[str]
+    readable: dict[str, Contents] = field(default_factory=dict)
+    damaged: dict[str, str] = field(default_factory=dict)
+    corrupt: list[str] = field(default_factory=list)
+
+    @property
+    def sound(self) -> list[str]:
+        return [member for member in self.members if member not in self.damaged]
+
+    @property
+    def has_quorum(self) -> bool:
+        return len(self.sound) > len(self.members) // 2
+
+    def newest(self) -> Contents | None:
+        """Return the sound member with the latest write, else the best that is left of a damaged one."""
+        candidates = [self.readable[member] for member in self.sound or self.readable]
+        return max(candidates, key=lambda contents: contents.position, default=None)
+
+
+# -- diagnosis --
+
+
+def local_spec(home: Home) -> Spec:
+    """Load the spec of a cluster whose store members are managed here. Raises ClusterError for any other."""
+    spec = Spec.load(home)
+    if "joined" in spec.settings:
+        raise ClusterError("this machine joined a cluster: run this on the machine that created it")
+    if "layout" in spec.settings:
+        raise ClusterError(
+            f"cluster {home.name} has --layout kubeadm, so its store runs in a pod: "
+            "use etcdctl snapshot save and restore on its control-plane node (docs/user/kubeadm-layout.md)"
+        )
+    if not spec.members:
+        raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save and restore")
+    return spec
+
+
+def examine(home: Home, spec: Spec) -> Report:
+    """Read every member: through its API if it answers, else from its files."""
+    report = Report(spec.members)
+    for member in spec.members:
+        try:
+            report.readable[member] = _read_member(home, member)
+        except DamagedStore as error:
+            report.damaged[member] = str(error)
+            continue
+        if log_damage := report.readable[member].log_damage:
+            report.damaged[member] = log_damage
+    _find_corrupt_objects(report)
+    return report
+
+
+async def corrupt_objects(home: Home, spec: Spec) -> list[str]:
+    """Return the :func:`problems` of the members that answer: corrupt objects, which keep their clients waiting."""
+    answers = {member: await _read_live(home, member) for member in spec.members}
+    readable = {name: Contents(home.etcd(name), values) for name, values in answers.items() if values is not None}
+    report = Report(list(readable), readable)
+    _find_corrupt_objects(report)
+    return problems(home, report)
+
+
+def _find_corrupt_objects(report: Report) -> None:
+    """Add to the report the objects that are corrupt on all members, and the members with further corrupt ones."""
+    corrupt = {member: _corrupt_keys(report.readable[member].values) for member in report.sound}
+    everywhere = set.intersection(*corrupt.values()) if corrupt else set()
+    for member, keys in corrupt.items():
+        if keys - everywhere:
+            report.damaged[member] = f"its copy of {min(keys - everywhere)} is corrupt"
+    report.corrupt = sorted(everywhere)
+
+
+def damage_of(home: Home, member: str) -> str:
+    """Return why a member that does not answer cannot use its files; empty if it can."""
+    if not _datadirs.has_data(home.etcd(member)):
+        return ""  # a member starts without data, so it fails for another reason
+    try:
+        return _read_files(home, member).log_damage or _foreign_format(home, member)
+    except DamagedStore as error:
+        return str(error)
+
+
+def describe_damage(home: Home, member: str, reason: str) -> str:
+    return f"store member {member} is damaged: {reason}; to replace it: mk8s store repair --name {home.name}"
+
+
+def _foreign_format(home: Home, member: str) -> str:
+    return f"{home.etcd(member)} is in etcd's format" if _datadirs.is_in_etcd_format(home.etcd(member)) else ""
+
+
+def _read_member(home: Home, member: str) -> Contents:
+    values = asyncio.run(_read_live(home, member)) if _is_alive(home, member) else None
+    if values is not None:
+        return Contents(home.etcd(member), values)
+    contents = _read_files(home, member)
+    contents.log_damage = contents.log_damage or _foreign_format(home, member)
+    return contents
+
+
+def _read_files(home: Home, member: str) -> Contents:
+    if not _datadirs.has_data(home.etcd(member)):
+        raise DamagedStore(f"{home.etcd(member)}: the data is missing")
+    return _datadirs.read(home, home.etcd(member))
+
+
+async def _read_live(home: Home, member: str, *, serializable: bool = True) -> dict[str, bytes] | None:
+    from minik8s.kubeclient import ApiError, TransportError
+
+    try:
+        async with snapshots.store(home, member) as client:
+            return await snapshots.take(client, serializable=serializable)
+    except (ApiError, TransportError):
+        return None
+
+
+def _is_alive(home: Home, member: str) -> bool:
+    return pidfile.running(home, member) is not None
+
+
+def _corrupt_keys(values: Mapping[str, bytes]) -> set[str]:
+    objects = (key for key in values if key.startswith(_ROOT) and not key.startswith(_NOT_OBJECTS))
+    return {key for key in objects if not values[key].startswith(_OPAQUE) and not _is_object(values[key])}
+
+
+def _is_object(value: bytes) -> bool:
+    try:
+        return isinstance(orjson.loads(value)["metadata"], dict)
+    except (ValueError, KeyError, TypeError):
+        return False
+
+
+def problems(home: Home, report: Report) -> list[str]:
+    """Describe what is damaged and what to do, in lines; none for a sound store."""
+    flag = f" --name {home.name}"
+    lines = [f"store member {member} is damaged: {reason}" for member, reason in report.damaged.items()]
+    if report.damaged and report.sound:
+        lines.append(f"to replace it with the data of {' and '.join(report.sound)}: mk8s store repair{flag}")
+    elif report.damaged:
+        lines += _remote_advice(home)
+        if report.readable:
+            lines.append(f"to go on with its database, which may lack the last writes: mk8s store repair{flag}")
+        lines += _restore_advice(home)
+    for key in report.corrupt[:_LISTED_KEYS]:
+        lines += [f"the stored object {key} is corrupt", f"to delete it: mk8s store delete {key}{flag}"]
+        if saved := _newest_snapshot(home):
+            lines.append(f"to restore it: mk8s snapshot restore {saved} --key {key}{flag}")
+    if len(report.corrupt) > _LISTED_KEYS:
+        lines.append(f"{len(report.corrupt) - _LISTED_KEYS} more objects are corrupt")
+    return lines
+
+
+def _remote_advice(home: Home) -> list[str]:
+    if "store" not in Spec.load(home).settings:
+        return []
+    return [f"to copy a member on another machine: mk8s store repair --from https://ADDRESS:2379 --name {home.name}"]
+
+
+def _restore_advice(home: Home) -> list[str]:
+    lines = [f"to restore a backup: mk8s backup restore FILE --replace --name {home.name}"]
+    if saved := _newest_snapshot(home):
+        lines.append(f"to restore the objects of a snapshot: mk8s snapshot restore {saved} --name {home.name}")
+    return lines
+
+
+def _newest_snapshot(home: Home) -> str:
+    return max(snapshots.names(home), key=lambda name: snapshots.file(home, name).stat().st_mtime, default="")
+
+
+def newest_of_quorum(home: Home, spec: Spec) -> Contents:
+    """Return the contents of a member that has every acknowledged write. Raises ClusterError without a quorum."""
+    report = examine(home, spec)
+    contents = report.newest()
+    if contents is None or not report.has_quorum:
+        raise ClusterError("\n".join(problems(home, report)))
+    return contents
+
+
+# -- before a start --
+
+
+def prepare(home: Home, spec: Spec, progress: Progress) -> None:
+    """Convert what ``etcdctl snapshot restore`` made, and refuse to start members that would lose the others' data."""
+    _datadirs.finish_rebuild(home)
+    with_data = [member for member in spec.members if _datadirs.has_data(home.etcd(member))]
+    restored = [member for member in with_data if _datadirs.is_in_etcd_format(home.etcd(member))]
+    missing = [member for member in spec.members if member not in with_data]
+    if restored and restored == with_data:
+        _rebuild_from(home, spec, _datadirs.read(home, home.etcd(restored[0])), {}, progress, rewinds=True)
+        progress.done(f"converted the data that etcdctl restored into {home.etcd(restored[0])}")
+    elif restored:
+        raise ClusterError(
+            f"etcdctl restored a snapshot into {restored[0]}, but other members have their old data; to give the "
+            f"snapshot to all: mk8s store repair --from {restored[0]} --name {home.name}"
+        )
+    elif not with_data:
+        _require_directories(home, spec)
+    elif len(with_data) <= len(missing):
+        raise ClusterError("\n".join(problems(home, examine(home, spec))))
+    elif missing:
+        progress.note(f"the data of {' and '.join(missing)} is missing: the other members will send a copy")
+
+
+def _require_directories(home: Home, spec: Spec) -> None:
+    directories = [home.etcd(member) for member in spec.members]
+    if all(directory.is_dir() for directory in directories):
+        return
+    lines = [
+        f"the store's data is missing: {directories[0]} does not exist",
+        *_remote_advice(home),
+        *_restore_advice(home),
+        f"to start without any objects: mkdir -p {' '.join(map(str, directories))}",
+    ]
+    raise ClusterError("\n".join(lines))
+
+
+# -- repairs --
+
+
+@contextlib.contextmanager
+def _locked(home: Home, progress: Progress) -> Iterator[Spec]:
+    with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
+        _datadirs.finish_rebuild(home)
+        yield local_spec(home)
+
+
+def repair(home: Home, progress: Progress, source: str = "") -> bool:
+    """Replace the damaged members, or with ``source`` all, by the newest sound member or that one.
+
+    ``source`` may also be the client URL of a member on another machine, which a joined machine knows by itself.
+    Return False if nothing was damaged. Raises ClusterError if no data is left to repair with.
+    """
+    spec = Spec.load(home)
+    if "://" in source or "joined" in spec.settings:
+        return _repair_through(home, spec, source or spec.settings["joined"].get("store", ""), progress)
+    with _locked(home, progress) as spec:
+        if source and source not in spec.members:
+            raise ClusterError(f"--from {source}: the members are {', '.join(spec.members)}")
+        report = examine(home, spec)
+        if not source and not report.damaged:
+            if report.corrupt:
+                raise ClusterError("\n".join(problems(home, report)))
+            return False
+        with _store_stopped(home, spec.members) as was_running:
+            _replace_members(home, spec, examine(home, spec) if was_running else report, source, progress)
+    return True
+
+
+def _repair_through(home: Home, spec: Spec, client_url: str, progress: Progress) -> bool:
+    """Replace this machine's damaged members while those elsewhere keep running."""
+    if "joined" in spec.settings:
+        spec = joined.local_view(spec)
+        peer_urls = dict.fromkeys(spec.members, joined.peer_url(spec)) if joined.is_control_plane(spec) else {}
+    else:
+        peer_urls = _datadirs.peer_urls(spec)
+    if not peer_urls:
+        raise ClusterError("this machine has no store member")
+    if not client_url.startswith("https://"):
+        raise ClusterError(f"--from {client_url}: want the client URL of a member, such as https://192.0.2.2:2379")
+    with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
+        if original := origin.original(home.path):
+            raise ClusterError(f"{home.path} is a copy of {original}, whose member this would remove")
+        damaged = examine(home, spec).damaged
+        for member, reason in damaged.items():
+            progress.note(f"{member}: {reason}")
+            identity = asyncio.run(_rejoin.new_identity(home, client_url, peer_urls[member]))
+            with _store_stopped(home, [member]):
+                aside = _datadirs.reset_member(home, member, identity)
+            progress.done(f"replaced {member}" + (f"; its previous data is kept in {aside}" if aside else ""))
+    return bool(damaged)
+
+
+def _replace_members(home: Home, spec: Spec, report: Report, source: str, progress: Progress) -> None:
+    contents = report.readable.get(source) if source else report.newest()
+    if contents is None:
+        raise ClusterError("\n".join(problems(home, report)))
+    if not source:
+        _refuse_remote_members(home, spec, contents)
+    for member, reason in report.damaged.items():
+        progress.note(f"{member}: {reason}")
+    is_complete = report.has_quorum and not source
+    _rebuild_from(home, spec, contents, {}, progress, rewinds=not is_complete)
+    progress.done(f"every member has the data of {contents.source.name}")
+    if not is_complete:
+        progress.note("later writes than those in that data, if there were any, are lost")
+
+
+def delete(home: Home, keys: list[str], progress: Progress) -> None:
+    """Delete corrupt objects, which the API server cannot. Raises ClusterError for a key that is not corrupt."""
+    with _locked(home, progress) as spec:
+        corrupt = examine(home, spec).corrupt
+        for key in keys:
+            if key not in corrupt:
+                raise ClusterError(f"{key} is not a corrupt object; mk8s store check --name {home.name} lists those")
+        with _store_stopped(home, spec.members):
+            contents = newest_of_quorum(home, spec)
+            _refuse_remote_members(home, spec, contents)
+            _rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
+
+
+def restore_snapshot(home: Home, saved: snapshots.Snapshot, keys: list[str], progress: Progress) -> int:
+    """Restore a snapshot, or only its ``keys``, and return the number of objects changed.
+
+    A store that has a quorum is changed through its API. Any other, also of a stopped cluster, is rebuilt.
+    """
+    with _locked(home, progress) as spec:
+        saved = _for_this_cluster(saved, spec, home)
+        for key in keys:
+            if key not in saved:
+                raise ClusterError(f"the snapshot has no key {key}")
+        if corrupt := _corrupt_keys(saved).intersection(keys or saved):
+            raise ClusterError(f"the snapshot's copy of {min(corrupt)} is corrupt; nothing was restored: use another")
+        if not keys and (member := answering_member(home, spec)):
+            return asyncio.run(_restore_live(home, member, saved))
+        with _store_stopped(home, spec.members):
+            contents = newest_of_quorum(home, spec) if keys else examine(home, spec).newest()
+            changes = {key: saved[key] for key in keys} or _differences(saved, contents.values if contents else {})
+            if contents:
+                _refuse_remote_members(home, spec, contents)
+            _rebuild_from(home, spec, contents, changes, progress, rewinds=True)
+        return len(changes)
+
+
+def take_snapshot(home: Home) -> snapshots.Snapshot:
+    """Read all objects of a running cluster. Raises ClusterError if one is corrupt, since it could not be restored."""
+    spec = local_spec(home)
+    member = answering_member(home, spec)
+    values = asyncio.run(_read_live(home, member, serializable=False)) if member else None
+    if values is None:
+        raise ClusterError(
+            f"the store of cluster {home.name} does not answer; see: mk8s status --name {home.name}{disk.hint(home)}"
+        )
+    if corrupt := _corrupt_keys(values):
+        raise ClusterError(f"the stored object {min(corrupt)} is corrupt; see: mk8s store check --name {home.name}")
+    return values
+
+
+def _for_this_cluster(saved: snapshots.Snapshot, spec: Spec, home: Home) -> snapshots.Snapshot:
+    """Adapt a snapshot to what changed since it was saved: the cluster's folder and subnet, and its removed nodes."""
+    removed_nodes = {f"{_ROOT}minions/{node}" for node in spec.settings.get("removed", ())}
+    localized = saved | _localize.changes(saved, spec, home)
+    return {key: value for key, value in localized.items() if key not in removed_nodes}
+
+
+async def _restore_live(home: Home, member: str, saved: snapshots.Snapshot) -> int:
+    async with _livestore.client(home, member, "some objects may not be restored") as client:
+        return await snapshots.restore(client, saved)
+
+
+def _differences(saved: snapshots.Snapshot, present: Mapping[str, bytes]) -> dict[str, bytes | None]:
+    corrupt = _corrupt_keys(present)
+    objects = {key: value for key, value in present.items() if key.startswith(_ROOT) and key not in corrupt}
+    restored = {key: snapshots.restored_value(key, saved.get(key), objects.get(key)) for key in {*saved, *objects}}
+    return dict.fromkeys(corrupt) | {key: value for key, value in restored.items() if value != objects.get(key)}
+
+
+def _refuse_remote_members(home: Home, spec: Spec, contents: Contents) -> None:
+    if "store" in spec.settings and len(contents.peers) > len(spec.members):
+        alone = f"mk8s store repair --from {contents.source.name} --name {home.name}"
+        lines = [
+            "this store has members on other machines, and rebuilding it would cut them off",
+            *_remote_advice(home),
+            f"to go on without them, after which those machines must leave and join again: {alone}",
+        ]
+        raise ClusterError("\n".join(lines))
+
+
+def _rebuild_from(
+    home: Home,
+    spec: Spec,
+    contents: Contents | None,
+    changes: Mapping[str, bytes | None],
+    progress: Progress,
+    *,
+    rewinds: bool,
+) -> None:
+    source: Path | None = contents.source if contents else None
+    localized = _localize.changes(contents.values, spec, home) if contents else {}
+    if aside := _datadirs.rebuild(home, spec, source, {**localized, **changes}, rewinds=rewinds):
+        progress.done(f"rebuilt the store; its previous data is kept in {aside}")
+
+
+@contextlib.contextmanager
+def _store_stopped(home: Home, members: list[str]) -> Iterator[bool]:
+    """Keep the members stopped during the block, and yield whether the cluster is running. Its pods keep running."""
+    if not control.supervisor_alive(home):
+        if any(_is_alive(home, member) for member in members):
+            raise ClusterError(f"the store runs without a supervisor; stop it first: mk8s down --name {home.name}")
+        yield False
+        return
+    control.ask_once(home, {"do": "remove", "names": members})
+    try:
+        records = {member: pidfile.load(home.run / f"{member}.pid") for member in members}
+        pidfile.await_killed({member: record for member, record in records.items() if record})
+        yield True
+    finally:
+        control.ask_once(home, {"do": "reload", "as_it_is": True})
+    deadline = time.monotonic() + _START_TIMEOUT
+    while not all(asyncio.run(_answers(home, member)) for member in members):
+        if time.monotonic() > deadline:
+            raise ClusterError(
+                f"the store was rebuilt, but does not answer; see the logs in {home.logs}{disk.hint(home)}"
+            )
+        time.sleep(_POLL_INTERVAL)
+
+
+def answering_member(home: Home, spec: Spec) -> str:
+    """Return a member that is running and part of a quorum; empty if there is none."""
+    running = (member for member in spec.members if _is_alive(home, member))
+    return next((member for member in running if asyncio.run(_answers(home, member))), "")
+
+
+async def _answers(home: Home, member: str) -> bool:
+    from minik8s.kubeclient import ApiError, TransportError
+
+    try:
+        async with snapshots.store(home, member) as client:
+            await client.json("POST", "/v3/kv/range", body={"key": "AA=="})
+    except (ApiError, TransportError):
+        return False
+    return True

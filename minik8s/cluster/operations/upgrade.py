@@ -1,0 +1,123 @@
+"""``mk8s upgrade``: replaces a running cluster's processes with this version's, whether that is newer or older.
+
+The supervisor is replaced first, as if it had crashed, so the other version need not cooperate. The other processes
+follow in start order, each once the previous one is healthy. Containers outlive their kubelet, and connections queue
+at the API server's port. If interrupted, the cluster keeps running with mixed versions.
+"""
+
+import asyncio
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from minik8s.apimachinery.release import BUILD
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import boot
+from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.host.networking.gateway import full_plan
+from minik8s.cluster.operations.readiness import all_healthy
+from minik8s.cluster.operations.up import UpOptions, start
+from minik8s.cluster.planning.parts import Process
+from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import disk, pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+
+def upgrade(home: Home, progress: Progress, timeout: float) -> None:
+    """Replace every process of a running cluster with this version's. ``timeout`` is the longest wait for each, in
+    seconds.
+    """
+    with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+        if not home.exists():
+            raise ClusterError(f"there is no cluster {home.name}")
+        if not any(pidfile.running(home, name) for name in home.processes_recorded()):
+            raise ClusterError(f"cluster {home.name} is not running: mk8s up --name {home.name} starts this version")
+        if full_disk := disk.problem(home):  # new processes could not start
+            raise ClusterError(f"nothing was upgraded: {full_disk}")
+        spec = Spec.load(home)
+        if "layout" in spec.settings:
+            raise ClusterError(
+                f"cluster {home.name} has --layout kubeadm, whose nodes load minik8s when they start; to upgrade it: "
+                f"mk8s down --name {home.name} && mk8s up --name {home.name}"
+            )
+        if spec.rootless:
+            from minik8s.cluster.host.networking import rootless
+
+            rootless.inside(home, lambda: _upgrade(home, spec, progress, timeout))
+        else:
+            _upgrade(home, spec, progress, timeout)
+        if boot.BOOTED.is_dir() and boot.unit(home).exists():  # the unit still runs the old version's command
+            progress.done(boot.enable(home))
+
+
+def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
+    with _uninterrupted():
+        kill_supervisor(home)
+        _take_over(home, spec, progress, timeout)
+    plan = full_plan(Spec.load(home), home)
+    on_demand = [process for process in plan.on_demand if pidfile.running(home, process.name)]
+    for process in sorted(plan.processes + on_demand, key=lambda process: process.tier):
+        control.ask_once(home, {"do": "replace", "name": process.name})
+        asyncio.run(_await_healthy(home, process, progress, timeout))
+        progress.done(f"{process.name} runs {process.program or BUILD}")
+
+
+@contextmanager
+def _uninterrupted() -> Iterator[None]:
+    """Defer SIGINT and SIGTERM until the block ends, so that the cluster is never left without a supervisor."""
+    received: list[int] = []
+
+    def defer(number: int, _frame: object) -> None:
+        received.append(number)
+
+    previous_handlers = {number: signal.signal(number, defer) for number in (signal.SIGINT, signal.SIGTERM)}
+    try:
+        yield
+    finally:
+        for number, handler in previous_handlers.items():
+            signal.signal(number, handler)
+    if received:
+        raise KeyboardInterrupt
+
+
+def kill_supervisor(home: Home) -> None:
+    """Kill the supervisor and the guard process that would restart it, and wait until both have exited.
+
+    The supervisor gets SIGSTOP first, so that it cannot restart the guard. Raises ClusterError if one does not exit.
+    """
+    supervisor = pidfile.load(home.run / "supervisor.pid")
+    guard = pidfile.load(home.run / "guard.pid")
+    if supervisor:
+        supervisor.kill(signal.SIGSTOP)
+    records = {name: record for name, record in (("guard", guard), ("supervisor", supervisor)) if record}
+    for record in records.values():
+        record.kill()
+    pidfile.await_killed(records)
+
+
+def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
+    if "joined" in spec.settings:
+        from minik8s.cluster.operations import joining
+
+        joining.start(home, spec, progress, timeout, adopt_running=True)
+        return
+    netns_error = "" if spec.rootless else network.netns_error()
+    try:
+        # Quietly: `up` would report a supervisor that is gone.
+        start(UpOptions(home.name, adopt_running=True), home, spec, Progress(quiet=True), netns_error)
+    finally:
+        ports.release()
+    progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")
+
+
+async def _await_healthy(home: Home, process: Process, progress: Progress, timeout: float) -> None:
+    try:
+        async with asyncio.timeout(timeout), progress.spinning(f"waiting for {process.name}"):
+            await all_healthy(home, [process])
+    except TimeoutError:
+        raise ClusterError(
+            f"the new {process.name} is not healthy after {timeout:g} s: see {home.log(process.name)}. "
+            "The remaining processes still run the previous version; to roll back, run that version's mk8s upgrade"
+        ) from None

@@ -1,0 +1,87 @@
+"""Derives this layout's processes and credentials from those of an ordinary cluster, as pure functions."""
+
+from dataclasses import replace
+
+from minik8s.cluster.planning import overrides
+from minik8s.cluster.planning import plan as ordinary
+from minik8s.cluster.planning.parts import Plan, Request
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+API_PORT = 6443
+CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
+
+#: Flags by name, without the dashes.
+Flags = dict[str, str]
+
+
+def control_plane(spec: Spec) -> str:
+    """Return the node that runs the control plane: the one to which the cluster file gives that role, or the first."""
+    configured = spec.settings.get("nodes", {})
+    with_role = (name for name, node in configured.items() if CONTROL_PLANE_LABEL in node["labels"])
+    return next(with_role, spec.all_node_names[0])
+
+
+def api_url(spec: Spec) -> str:
+    """Return the API server's URL in the nodes' network."""
+    return f"https://{spec.node_address(control_plane(spec))}:{API_PORT}"
+
+
+def flags(spec: Spec, home: Home) -> dict[str, Flags]:
+    """Return the flags that each process of an ordinary cluster would get, by process name. They name its files."""
+    processes = _ordinary_plan(spec, home).processes
+    return {process.name: dict(map(_name_and_value, process.flags)) for process in processes}
+
+
+def arguments(values: Flags) -> list[str]:
+    """Format flags as a command line, sorted as kubeadm sorts them."""
+    return [f"--{name}={value}" for name, value in sorted(values.items())]
+
+
+def plan(spec: Spec, home: Home) -> Plan:
+    """Return what the supervisor runs, and the credentials of all components."""
+    base = _ordinary_plan(spec, home)
+    processes = {process.name: process for process in base.processes}
+    result = Plan([processes["published"]])
+    for node in spec.node_names:
+        kubelet = processes[f"kubelet-{node}"]
+        result.processes.append(
+            replace(kubelet, module="minik8s.cluster.providers._kubeadm.kubelet", flags=(kubelet.namespace,))
+        )
+        if spec.rootless:  # a pod has its own user namespace there, so it may not change the node's rules
+            proxy = processes[f"proxy-{node}"]
+            result.processes.append(replace(proxy, flags=(*proxy.flags, "--cluster-dns=")))
+
+    node = control_plane(spec)
+    for request in base.certificates:
+        if request.name == "apiserver" or request.authority == "etcd/ca":
+            names = (*request.sans, node, spec.node_address(node)) if request.server else ()
+            result.certificates.append(replace(request, sans=names))
+        else:
+            result.certificates.append(request)
+    health = Request("etcd/healthcheck-client", "kube-etcd-healthcheck-client", client=True, authority="etcd/ca")
+    result.certificates.append(health)
+    result.identities = [identity for identity in base.identities if spec.rootless or identity.certificate != "proxy"]
+    return result
+
+
+def redirect_clients(cluster_plan: Plan, spec: Spec) -> None:
+    """Point the kubeconfigs of ``cluster_plan`` at the control-plane node, in place."""
+    cluster_plan.identities = [replace(identity, server=api_url(spec)) for identity in cluster_plan.identities]
+
+
+def _ordinary_plan(spec: Spec, home: Home) -> Plan:
+    """Plan a cluster with one store member and the standard ports, whose API server's port is published."""
+    relay = ["tcp", "127.0.0.1", spec.port("apiserver-0"), control_plane(spec), API_PORT]
+    settings = spec.settings.copy()
+    settings["published"] = [relay, *settings.get("published", [])]
+    inner = replace(spec, etcd=1, settings=settings)
+    inner.ports = inner.preferred_ports() | {"published": spec.port("published")}
+    result = ordinary.plan(inner, home)
+    overrides.apply(result, inner, home)
+    return result
+
+
+def _name_and_value(flag: str) -> tuple[str, str]:
+    name, _, value = flag.removeprefix("--").partition("=")
+    return name, value

@@ -1,0 +1,176 @@
+"""Converts a validated configuration to the :class:`cluster.state.spec.Settings` stored in ``cluster.json``."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import remote_access
+from minik8s.cluster.planning.config.schema import Cluster, Node
+from minik8s.cluster.state.spec import Settings
+
+_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+#: Flags whose value is a path, resolved relative to the configuration file.
+_FILES = re.compile(r"(.*-)?(file|config|path|dir)")
+#: Flags that the cluster sets itself: addresses, ports and credentials.
+_RESERVED_FLAGS = re.compile(
+    r"kubeconfig|name|port|address|node-ip|hostname-override|(root|data)-dir|secure-port"
+    r"|(etcd|listen|advertise|initial|peer)-.*"
+    r"|(tls|client|trusted|proxy-client|kubelet|requestheader|service-account)-.*(file|certificate|authority|key|names)"
+    r"|(healthz|metrics)-bind-address|container-runtime-endpoint|cluster-(cidr|signing-.*)|service-cluster-ip-range"
+)
+
+
+def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
+    """Convert a configuration to ``Spec.settings``. Relative paths are resolved against ``folder``."""
+    nodes = [Node()] if config.nodes is None else config.nodes
+    names = list(_names(nodes, cluster))
+    if duplicates := sorted({name for name in names if names.count(name) > 1}):
+        raise ClusterError(f"duplicate node name {duplicates[0]}")
+
+    flags: dict[str, list[str]] = {component: _flags(values, folder) for component, values in config.flags.items()}
+    if config.registries:
+        flags.setdefault("kubelet", []).append(f"--machine-registries={','.join(config.registries)}")
+    flags["upstream"] = _switches("feature-gates", config.featureGates)
+    flags["upstream-apiserver"] = _switches("runtime-config", config.runtimeConfig)
+
+    registrations = {}
+    has_workers = any(node.role == "worker" for node in nodes)
+    for name, node in zip(names, nodes, strict=True):
+        _check_unique(name, node)
+        registrations[name] = _labels_and_taints(node, has_workers=has_workers)
+        node_flags = _node_flags(node, registrations[name], folder)
+        flags[f"kubelet-{name}"] = node_flags + _flags(node.flags.get("kubelet", {}), folder)
+        flags[f"proxy-{name}"] = _flags(node.flags.get("proxy", {}), folder)
+
+    return {
+        "names": names,
+        "nodes": registrations,
+        "flags": {name: arguments for name, arguments in flags.items() if arguments},
+        "published": _published(nodes, names),
+        "proxy": "nftables" if config.networking.kubeProxyMode == "nftables" else "iptables",
+        "hosts": remote_access.names(_hosts(config)),
+        "validity": config.certificateValidityPeriod,
+        "dual": config.networking.ipFamily == "dual",
+        "ingress-stand-in": config.ingress.standIn,
+        "disabled-addons": [name for name, is_on in config.addons if not is_on],
+        "upstream": _upstream(config, dict(zip(names, nodes, strict=True)), folder),
+    }
+
+
+def _switches(flag: str, switches: dict[str, Any]) -> list[str]:
+    pairs = [f"{name}={str(value).lower()}" for name, value in switches.items()]
+    return [f"--{flag}={','.join(pairs)}"] if pairs else []
+
+
+def _check_unique(name: str, node: Node) -> None:
+    """Raise ClusterError for two taints that would make the Node invalid, or two mounts of which one would be lost."""
+    entries = [f"the taint {taint.key}:{taint.effect}" for taint in node.taints]
+    entries += [f"a mount at {mount.containerPath}" for mount in node.extraMounts]
+    if repeated := [entry for entry in entries if entries.count(entry) > 1]:
+        raise ClusterError(f"node {name} has {repeated[0]} twice: remove one")
+
+
+def _upstream(config: Cluster, nodes: dict[str, Node], folder: Path) -> dict[str, str]:
+    paths: dict[str, str] = {str(component): path for component, path in config.upstream.items()}
+    for name, node in nodes.items():
+        paths |= {f"{component}-{name}": path for component, path in node.upstream.items()}
+    if not paths:
+        return {}
+    from minik8s.cluster.planning._upstream import selection
+
+    return selection.merged({}, {name: selection.locate(path, folder) for name, path in paths.items()})
+
+
+def _names(nodes: list[Node], cluster: str) -> Iterator[str]:
+    """Yield the node names. Unnamed nodes with a role follow kind: ``demo-control-plane``, ``demo-worker``,
+    ``demo-worker2``.
+    """
+    seen: dict[str, int] = {}
+    for number, node in enumerate(nodes, 1):
+        seen[node.role] = seen.get(node.role, 0) + 1
+        if node.name:
+            yield node.name
+        elif node.role:
+            suffix = seen[node.role] if seen[node.role] > 1 else ""
+            yield f"{cluster}-{node.role}{suffix}"
+        else:
+            yield f"node-{number}"
+
+
+def _labels_and_taints(node: Node, *, has_workers: bool) -> dict[str, Any]:
+    """Return a node's labels and taints.
+
+    In a cluster with workers, control-plane nodes get the NoSchedule taint, unless they set ``taints``, even to none.
+    """
+    labels = dict(node.labels)
+    taints = [taint.model_dump(exclude_defaults=True) for taint in node.taints]
+    for name in ("zone", "region"):
+        if value := getattr(node, name):
+            labels[f"topology.kubernetes.io/{name}"] = value
+    if node.role == "control-plane":
+        labels.setdefault(_CONTROL_PLANE, "")
+        if has_workers and not taints and "taints" not in node.model_fields_set:
+            taints = [{"key": _CONTROL_PLANE, "effect": "NoSchedule"}]
+    return {"labels": labels, "taints": taints}
+
+
+def _node_flags(node: Node, registration: dict[str, Any], folder: Path) -> list[str]:
+    """Return the kubelet flags that set a node's labels, taints, capacity and mounts.
+
+    ``registration`` holds the labels and taints. Labels that a kubelet may not set are left out, and patched in later.
+    """
+    labels = [f"{key}={value}" for key, value in registration["labels"].items() if _kubelet_may_set(key)]
+    taints = [f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in registration["taints"]]
+    capacity = [f"{name}={value}" for name, value in (("cpu", node.cpu), ("memory", node.memory)) if value]
+    mounts = []
+    for mount in node.extraMounts:
+        mode = ":ro" if mount.readOnly else ""
+        mounts.append(f"{mount.containerPath}={folder / mount.hostPath}{mode}")
+    if any("," in mount for mount in mounts):
+        raise ClusterError(f"extraMounts: {folder} has a comma in its name, which the kubelet's flags cannot have")
+    flags = {"node-labels": labels, "register-with-taints": taints, "node-capacity": capacity, "node-mounts": mounts}
+    return [f"--{flag}={','.join(values)}" for flag, values in flags.items() if values]
+
+
+def _kubelet_may_set(label: str) -> bool:
+    """Return whether NodeRestriction lets a kubelet set this label on its own Node.
+
+    The check is conservative: of the ``kubernetes.io`` and ``k8s.io`` labels, it accepts only zone and region.
+    """
+    domain = label.rpartition("/")[0]
+    is_reserved = domain in ("kubernetes.io", "k8s.io") or domain.endswith((".kubernetes.io", ".k8s.io"))
+    return not is_reserved or label in ("topology.kubernetes.io/zone", "topology.kubernetes.io/region")
+
+
+def _flags(values: dict[str, str], folder: Path) -> list[str]:
+    """Format configured flags as arguments. Raises ClusterError for one that the cluster sets itself."""
+    arguments = []
+    for flag, value in values.items():
+        if _RESERVED_FLAGS.fullmatch(flag):
+            raise ClusterError(
+                f"--{flag} cannot be overridden: the cluster sets addresses, ports and credentials itself"
+            )
+        is_path = _FILES.fullmatch(flag) and value not in ("", "-")
+        arguments.append(f"--{flag}={folder / value if is_path else value}")
+    return arguments
+
+
+def _published(nodes: list[Node], names: list[str]) -> list[list[Any]]:
+    """Return each port mapping as ``[protocol, host address, host port, node, node port]``."""
+    mappings = []
+    taken = set[tuple[str, int]]()
+    for name, node in zip(names, nodes, strict=True):
+        for port in node.extraPortMappings:
+            if (port.protocol, port.hostPort) in taken:
+                raise ClusterError(f"host port {port.hostPort} is mapped twice")
+            taken.add((port.protocol, port.hostPort))
+            mappings.append([port.protocol.lower(), str(port.listenAddress), port.hostPort, name, port.containerPort])
+    return mappings
+
+
+def _hosts(config: Cluster) -> Iterator[str]:
+    yield from config.listen
+    if config.networking.apiServerAddress not in ("", "127.0.0.1"):
+        yield config.networking.apiServerAddress

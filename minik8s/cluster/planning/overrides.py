@@ -1,0 +1,92 @@
+"""Applies a cluster's configured settings to the list of processes to run (its :class:`Plan`).
+
+It adds component flags, certificate names and published ports. The supervisor imports this module, so keep its
+imports light.
+"""
+
+import hashlib
+from dataclasses import replace
+from typing import Any
+
+from minik8s.cluster.planning.parts import REST, Identity, Plan, Process, Request
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+MODULES = {
+    "etcd": "minik8s.etcd_raft",
+    "apiserver": "minik8s.apiserver",
+    "scheduler": "minik8s.scheduler",
+    "controllers": "minik8s.controllers",
+    "kubelet": "minik8s.kubelet",
+    "proxy": "minik8s.proxy",
+}
+_COMPONENTS = {module: component for component, module in MODULES.items()}
+
+
+def apply(plan: Plan, spec: Spec, home: Home) -> None:
+    """Add the flags, certificates and processes that the cluster's settings call for to its plan."""
+    flags = dict(spec.settings.get("flags", {}))
+    if spec.bridged and spec.iptables and spec.settings.get("proxy") == "nftables":
+        flags["proxy"] = ["--proxy-mode=nftables", *flags.get("proxy", [])]
+    if hosts := spec.settings.get("hosts"):
+        from minik8s.cluster.planning.joined import JOINABLE
+
+        for module, needed in JOINABLE.items():
+            flags[_COMPONENTS[module]] = [*needed, *flags.get(_COMPONENTS[module], [])]
+        flags["apiserver"] += _external_serving_flags(plan, hosts, home)
+    for number, process in enumerate(plan.processes):
+        component_flags = flags.get(_COMPONENTS.get(process.module, ""), [])
+        process_flags = flags.get(process.name, [])
+        plan.processes[number] = replace(process, flags=(*process.flags, *component_flags, *process_flags))
+    if published := spec.settings.get("published"):
+        plan.processes.append(_publisher(spec, published))
+    if spec.settings.get("machines"):
+        _add_host_agent(plan, spec, home)
+    if address := spec.settings.get("store"):
+        from minik8s.cluster.machines import store
+
+        store.expose_members(plan, spec, address)
+
+
+def _add_host_agent(plan: Plan, spec: Spec, home: Home) -> None:
+    """Add the host agent and its credentials to the plan of a cluster that other hosts may join."""
+    from minik8s.cluster.planning import joined
+
+    plan.certificates.append(Request("machines", "minik8s:machines", client=True))
+    plan.identities.append(Identity("machines", "minik8s:machines", "machines", spec.api_url()))
+    plan.processes.append(joined.agent_process(home, spec.port("keeper")))
+
+
+def _external_serving_flags(plan: Plan, hosts: list[str], home: Home) -> list[str]:
+    """Request a serving certificate for ``hosts``, and return the flags that make the API server use it on all
+    addresses.
+
+    The file name includes a hash of the names, so changing them restarts the API server.
+    """
+    [default] = [request for request in plan.certificates if request.name == "apiserver"]
+    digest = hashlib.sha256(",".join(hosts).encode()).hexdigest()
+    name = f"apiserver-{digest[:8]}"
+    plan.certificates.append(replace(default, name=name, sans=tuple(dict.fromkeys((*default.sans, *hosts)))))
+    files = [f"--tls-cert-file={home.pki / name}.crt", f"--tls-private-key-file={home.pki / name}.key"]
+    return ["--bind-address=0.0.0.0", *files]
+
+
+def _publisher(spec: Spec, published: list[list[Any]]) -> Process:
+    """Return the process that forwards all published host ports to nodes."""
+    forwards = []
+    for protocol, address, port, node, target in published:
+        if spec.bridged or port != target:  # otherwise the node's port already is the host's
+            backends = [f"{spec.node_address(node)}:{target}", *_ingress(spec, protocol, target)]
+            forwards.append(f"{protocol}:{address}:{port}:{'|'.join(backends)}")
+    health_port = spec.port("published")
+    flags = (f"--publish={','.join(forwards)}", f"--secure-port={health_port}")
+    return Process("published", "minik8s.proxy.published", flags, REST, f"http://127.0.0.1:{health_port}/readyz")
+
+
+def _ingress(spec: Spec, protocol: str, port: int) -> list[str]:
+    """Return the ingress controller's ``address:port`` as a one-item list for TCP ports 80 and 443, else an empty list.
+
+    A published port falls back to it when no pod has that hostPort.
+    """
+    endpoint = {("tcp", 80): "ingress/http", ("tcp", 443): "ingress/https"}.get((protocol, port))
+    return [f"{spec.node_address('gateway-0')}:{spec.ports.get(endpoint, port)}"] if endpoint else []

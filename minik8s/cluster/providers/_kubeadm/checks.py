@@ -1,0 +1,69 @@
+"""Refuses what this layout cannot do, before ``up`` creates or changes anything."""
+
+import re
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning import _kubeadm as plan
+from minik8s.cluster.state.spec import Spec
+
+_IN_PODS = ("etcd", "apiserver", "scheduler", "controllers", "proxy")
+_NAMES_A_FILE = re.compile(r"--(.*-)?(file|config|path|dir)=/.*")
+
+
+def check(spec: Spec, stored: Spec | None, netns_error: str, *, is_running: bool) -> None:
+    """Raise ClusterError unless this machine can run ``spec``, and the ``stored`` cluster can change to it.
+
+    ``netns_error`` says why nodes cannot have network namespaces; it is empty if they can.
+    """
+    _check_features(spec)
+    _check_flags(spec)
+    if netns_error:
+        raise ClusterError(f"--layout kubeadm needs nodes with namespaces of their own, and {netns_error}")
+    if not network.has_iptables():
+        raise ClusterError("--layout kubeadm needs iptables (Debian package iptables) on PATH, for kube-proxy")
+    if stored is None:
+        return
+    if plan.control_plane(spec) != plan.control_plane(stored):
+        raise ClusterError(f"the control plane runs on {plan.control_plane(stored)}, and cannot move to another node")
+    for node in stored.node_names if is_running else ():
+        if _mounts(spec, node) != _mounts(stored, node):
+            raise ClusterError(f"the extraMounts of {node} cannot change while it runs: mk8s down --name {spec.name}")
+
+
+def advice(spec: Spec) -> str:
+    """Return where to look for the cause of a start that failed, as a line to append to its error."""
+    shell = f"mk8s node shell {plan.control_plane(spec)} --name {spec.name}"
+    return f"\nthe nodes keep running, so that you can repair them: {shell}, then see /var/log and /var/log/pods"
+
+
+def _check_features(spec: Spec) -> None:
+    settings = spec.settings
+    unsupported = {
+        "--nodes 0": not spec.node_names,
+        f"--runtime {spec.runtime}": spec.runtime != "native",
+        "more than one control-plane node or API server": spec.apiservers > 1,
+        "hollow nodes": "hollow" in settings,
+        "--upstream": "upstream" in settings,
+        "--listen": bool(settings.get("hosts")),
+        "networking.ipFamily: dual": spec.dual,
+    }
+    for feature, is_requested in unsupported.items():
+        if is_requested:
+            raise ClusterError(f"--layout kubeadm does not go with {feature}")
+
+
+def _check_flags(spec: Spec) -> None:
+    for component, flags in spec.settings.get("flags", {}).items():
+        if component.startswith("proxy-"):
+            raise ClusterError("--layout kubeadm has one DaemonSet for all proxies: set flags.proxy, not a node's own")
+        if component in _IN_PODS and (flag := next(filter(_NAMES_A_FILE.fullmatch, flags), None)):
+            raise ClusterError(
+                f"flags.{component}: {flag} names a file of this machine, but with --layout kubeadm the component "
+                "runs in a pod: add the flag and a volume to its manifest instead"
+            )
+
+
+def _mounts(spec: Spec, node: str) -> list[str]:
+    flags = spec.settings.get("flags", {}).get(f"kubelet-{node}", [])
+    return [flag for flag in flags if flag.startswith("--node-mounts=")]

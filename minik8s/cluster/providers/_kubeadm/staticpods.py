@@ -1,0 +1,112 @@
+"""The control plane's static pods, with kubeadm's names, labels, volumes and requests, as pure functions."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cluster.planning import _kubeadm as plan
+from minik8s.cluster.planning._kubeadm import Flags
+from minik8s.cluster.providers._kubeadm import programs
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
+
+PKI = "/etc/kubernetes/pki"
+_ETCD_DATA = "/var/lib/etcd"
+#: The value of the priority class system-node-critical. No admission plugin fills it in for a static pod.
+_NODE_CRITICAL = 2_000_001_000
+
+#: Volumes by name. Each is a path, the same on the node and in the container, and a hostPath type.
+Volumes = dict[str, tuple[str, str]]
+
+
+def manifests(spec: Spec, home: Home, flags: dict[str, Flags]) -> dict[str, Object]:
+    """Return the static pods by name. ``flags`` are those of :func:`plan.flags`."""
+    node = plan.control_plane(spec)
+    address = spec.node_address(node)
+
+    def on_node(process: str) -> Flags:
+        return {name: value.replace(str(home.pki), PKI) for name, value in flags[process].items()}
+
+    pods = [
+        _etcd(on_node("etcd-0"), node, address),
+        _api_server(on_node("apiserver-0"), address),
+        _elected("controller-manager", on_node("controllers"), node, "200m", {"k8s-certs": (PKI, "DirectoryOrCreate")}),
+        _elected("scheduler", on_node("scheduler"), node, "100m", _serving_files(on_node("scheduler"))),
+    ]
+    return {pod["metadata"]["name"]: pod for pod in pods}
+
+
+def pod_spec(name: str, command: list[str], volumes: Volumes, **container: object) -> Object:
+    """Return the spec of a pod that runs one of our programs. ``container`` holds further fields of its container."""
+    volumes = volumes | {"minik8s": (programs.DIRECTORY, "Directory")}
+    mounts = [
+        {"name": volume, "mountPath": path, **({} if path == _ETCD_DATA else {"readOnly": True})}
+        for volume, (path, _) in volumes.items()
+    ]
+    fields = {"name": name, "image": "mk8s.local/host", "imagePullPolicy": "IfNotPresent", "command": command}
+    return {
+        "containers": [{**fields, **container, "volumeMounts": mounts}],
+        "volumes": [
+            {"name": volume, "hostPath": {"path": path, "type": kind}} for volume, (path, kind) in volumes.items()
+        ],
+    }
+
+
+def probes(endpoint: Object, *, live: str = "/livez") -> Object:
+    """Return a container's probes of the ``httpGet`` endpoint. It counts as started once ``/readyz`` succeeds."""
+    ready = endpoint | {"path": "/readyz"}
+    return {
+        "startupProbe": {"httpGet": ready, "periodSeconds": 1, "timeoutSeconds": 15, "failureThreshold": 240},
+        "livenessProbe": {"httpGet": endpoint | {"path": live}, "timeoutSeconds": 15, "failureThreshold": 8},
+    }
+
+
+def _etcd(flags: Flags, node: str, address: str) -> Object:
+    peer_url = f"https://{address}:2380"
+    flags = flags | {
+        "name": node,
+        "data-dir": _ETCD_DATA,
+        "listen-client-urls": f"https://127.0.0.1:2379,https://{address}:2379",
+        "advertise-client-urls": f"https://{address}:2379",
+        "listen-peer-urls": peer_url,
+        "initial-advertise-peer-urls": peer_url,
+        "initial-cluster": f"{node}={peer_url}",
+        "cert-file": f"{PKI}/etcd/server.crt",
+        "key-file": f"{PKI}/etcd/server.key",
+        "peer-cert-file": f"{PKI}/etcd/peer.crt",
+        "peer-key-file": f"{PKI}/etcd/peer.key",
+    }
+    volumes = {"etcd-certs": (f"{PKI}/etcd", "DirectoryOrCreate"), "etcd-data": (_ETCD_DATA, "DirectoryOrCreate")}
+    container = probes({"host": "127.0.0.1", "port": 2381, "scheme": "HTTP"})
+    container["lifecycle"] = {"preStop": {"sleep": {"seconds": 1}}}  # an API server without its store stops slowly
+    return _static_pod("etcd", flags, volumes, "100m", container)
+
+
+def _api_server(flags: Flags, address: str) -> Object:
+    flags = flags | {"advertise-address": address}
+    del flags["cluster-dns"]  # the Service kube-dns comes with the Deployment
+    endpoint = {"host": address, "port": plan.API_PORT, "scheme": "HTTPS"}
+    return _static_pod("kube-apiserver", flags, {"k8s-certs": (PKI, "DirectoryOrCreate")}, "250m", probes(endpoint))
+
+
+def _elected(component: str, flags: Flags, node: str, cpu: str, volumes: Volumes) -> Object:
+    """Return the pod of the scheduler or the controller manager. It has no standby, so it keeps its Lease."""
+    kubeconfig = f"/etc/kubernetes/{component}.conf"
+    flags = {"leader-elect-sole-candidate": "true"} | flags | {"kubeconfig": kubeconfig}
+    container = probes({"host": "127.0.0.1", "port": int(flags["secure-port"]), "scheme": "HTTPS"}, live="/healthz")
+    container["env"] = [{"name": IDENTITY_VARIABLE, "value": f"{node}_kube-{component}"}]
+    return _static_pod(
+        f"kube-{component}", flags, volumes | {"kubeconfig": (kubeconfig, "FileOrCreate")}, cpu, container
+    )
+
+
+def _serving_files(flags: Flags) -> Volumes:
+    return {"serving-cert": (flags["tls-cert-file"], "File"), "serving-key": (flags["tls-private-key-file"], "File")}
+
+
+def _static_pod(name: str, flags: Flags, volumes: Volumes, cpu: str, container: Object) -> Object:
+    spec = pod_spec(name, [name, *plan.arguments(flags)], volumes, resources={"requests": {"cpu": cpu}}, **container)
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "namespace": "kube-system", "labels": {"component": name, "tier": "control-plane"}},
+        "spec": spec | {"hostNetwork": True, "priority": _NODE_CRITICAL, "priorityClassName": "system-node-critical"},
+    }

@@ -1,0 +1,1 @@
+"""The cluster of ``docker-compose.yml``, and the helper programs that its services run."""

@@ -1,0 +1,197 @@
+"""Generates credentials for a cluster that is started by other means: Compose, systemd or by hand.
+
+    python -m minik8s.cluster.pki --folder /pki --member etcd-0 \\
+        --apiserver apiserver-0=10.98.0.20 --node node-1=10.98.0.31
+
+The CA keys stay in that folder. Each component gets a directory under ``components/`` with only the files that
+kubeadm would give it, to be copied or mounted where it runs. File names match those of ``mk8s up``. Running it again
+renews only what is missing or near expiry.
+"""
+
+import argparse
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.certs.kubeconfig import Access, render, save
+from minik8s.cluster.planning.parts import Request
+from minik8s.cluster.state import disk
+from minik8s.cluster.state.home import write
+from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP
+from minik8s.componentbase.host import statefile
+
+_SERVICE = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kubernetes.default.svc.{CLUSTER_DOMAIN}")
+_LOCAL = ("localhost", "127.0.0.1")
+#: Add-on -> the user that it runs as.
+_ADDONS = {"ingress": "minik8s:ingress-controller", "cloud": "system:cloud-controller-manager"}
+
+
+@dataclass(frozen=True)
+class Component:
+    """The credentials directory of one component: its own certificates (``requests``) and copies of ``shared`` files.
+
+    If ``user`` is set it also gets a kubeconfig for ``server``, with the first request's certificate.
+    """
+
+    name: str
+    requests: tuple[Request, ...]
+    shared: tuple[str, ...]
+    user: str = ""
+    server: str = ""
+
+
+def components(options: argparse.Namespace) -> list[Component]:
+    """List the components that the command line asks for. Clients are spread over the API servers."""
+    urls = [f"https://{name}:6443" for name, _ in options.apiserver]
+    wanted = [_member(name) for name in options.member]
+    wanted += [_api_server(name, address) for name, address in options.apiserver]
+    for number in range(options.replicas):
+        url = urls[number % len(urls)]
+        wanted += [_scheduler(f"scheduler-{number}", url), _controllers(f"controllers-{number}", url)]
+    for number, (name, address) in enumerate(options.node):
+        url = urls[number % len(urls)]
+        wanted += [_kubelet(name, address, url), _proxy(name, url)]
+    wanted += [_addon(name, urls[0]) for name in getattr(options, "addon", ())]
+    admin = Request("admin", "kubernetes-admin", ("system:masters",), client=True)
+    return [*wanted, Component("admin", (admin,), ("ca.crt",), "admin", options.admin_server)]
+
+
+def _member(name: str) -> Component:
+    sans = (name, *_LOCAL)
+    requests = [
+        Request(f"etcd/{use}", name, sans=sans, server=True, client=True, authority="etcd/ca")
+        for use in ("server", "peer")
+    ]
+    return Component(name, tuple(requests), ("etcd/ca.crt",))
+
+
+def _api_server(name: str, address: str) -> Component:
+    sans = tuple(dict.fromkeys((*_SERVICE, *_LOCAL, KUBERNETES_SERVICE_IP, name, address)))
+    requests = (
+        Request("apiserver", "kube-apiserver", sans=sans, server=True),
+        Request("apiserver-etcd-client", "kube-apiserver-etcd-client", client=True, authority="etcd/ca"),
+        Request("apiserver-kubelet-client", "kube-apiserver-kubelet-client", client=True),
+        Request("front-proxy-client", "front-proxy-client", client=True, authority="front-proxy-ca"),
+    )
+    # Every API server must accept the tokens that the others sign.
+    return Component(name, requests, ("ca.crt", "etcd/ca.crt", "front-proxy-ca.crt", "sa.pub", "sa.key"))
+
+
+def _scheduler(name: str, url: str) -> Component:
+    requests = (
+        Request("scheduler", "system:kube-scheduler", client=True),
+        Request("scheduler-server", "kube-scheduler", sans=_LOCAL, server=True),
+    )
+    return Component(name, requests, ("ca.crt",), "system:kube-scheduler", url)
+
+
+def _controllers(name: str, url: str) -> Component:
+    requests = (
+        Request("controller-manager", "system:kube-controller-manager", client=True),
+        Request("controller-manager-server", "kube-controller-manager", sans=_LOCAL, server=True),
+    )
+    # It signs CertificateSigningRequests and the tokens stored in Secrets.
+    return Component(name, requests, ("ca.crt", "ca.key", "sa.key"), "system:kube-controller-manager", url)
+
+
+def _kubelet(node: str, address: str, url: str) -> Component:
+    user = f"system:node:{node}"
+    groups = ("system:nodes",)
+    requests = (
+        Request("kubelet", user, groups, client=True),
+        Request("kubelet-server", user, groups, (node, address), server=True),
+    )
+    return Component(node, requests, ("ca.crt",), user, url)
+
+
+def _proxy(node: str, url: str) -> Component:
+    request = Request("proxy", "system:kube-proxy", client=True)
+    return Component(f"{node}-proxy", (request,), ("ca.crt",), "system:kube-proxy", url)
+
+
+def _addon(name: str, url: str) -> Component:
+    user = _ADDONS[name]
+    requests = [Request(name, user, client=True)]
+    if name == "ingress":  # its default certificate
+        requests.append(Request("ingress-server", "minik8s-ingress", sans=_LOCAL, server=True))
+    return Component(name, tuple(requests), ("ca.crt",), user, url)
+
+
+# -- writing ----------------------------------------------------------------------------------------------------------
+
+
+def _named(text: str) -> tuple[str, str]:
+    name, equals, address = text.partition("=")
+    if not equals:
+        raise argparse.ArgumentTypeError(f"{text!r}: want NAME=ADDRESS")
+    return name, address
+
+
+def main(argv: list[str] | None = None) -> int:
+    parser = argparse.ArgumentParser(
+        prog="python -m minik8s.cluster.pki", description=__doc__, allow_abbrev=False
+    )
+    parser.add_argument("--folder", required=True, type=Path)
+    parser.add_argument("--name", default="compose", help="the cluster's name in kubeconfigs")
+    parser.add_argument("--member", action="append", default=[], help="a member of the store")
+    parser.add_argument("--apiserver", action="append", default=[], type=_named, metavar="NAME=ADDRESS")
+    parser.add_argument("--node", action="append", default=[], type=_named, metavar="NAME=ADDRESS")
+    parser.add_argument(
+        "--addon",
+        action="append",
+        default=[],
+        choices=tuple(_ADDONS),
+        help="the ingress controller or the cloud-controller-manager",
+    )
+    parser.add_argument("--replicas", type=int, default=1, help="the number of schedulers and of controller managers")
+    parser.add_argument(
+        "--admin-server", default="https://127.0.0.1:6443", help="the server URL in the admin's kubeconfig"
+    )
+    options = parser.parse_args(argv)
+    if not options.apiserver:
+        parser.error("give at least one --apiserver")
+    wanted = components(options)
+    if len({component.name for component in wanted}) < len(wanted):
+        parser.error("duplicate component name: each needs its own directory")
+    try:
+        created = _write_all(options.folder, options.name, wanted)
+    except (ClusterError, OSError) as error:
+        print(f"error: {disk.explain(error)}", file=sys.stderr)
+        return 1
+    print(f"{options.folder}: {len(created)} keys and certificates made" if created else f"{options.folder}: all good")
+    return 0
+
+
+def _write_all(folder: Path, cluster: str, wanted: list[Component]) -> list[str]:
+    """Write the CAs and every component's directory durably. Return the names of the new keys and certificates."""
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    pki = Pki(folder)
+    pki.authority("ca", f"mk8s-{cluster}-ca")
+    pki.authority("etcd/ca", f"mk8s-{cluster}-etcd-ca")
+    pki.authority("front-proxy-ca", f"mk8s-{cluster}-front-proxy-ca")
+    pki.ensure_signing_key("sa")
+    for component in wanted:
+        _write(component, pki, cluster)
+    statefile.sync_tree(folder)
+    return pki.made
+
+
+def _write(component: Component, pki: Pki, cluster: str) -> None:
+    component_pki = pki.below(f"components/{component.name}")
+    for file in component.shared:
+        target = component_pki.folder / file
+        content = (pki.folder / file).read_bytes()
+        target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if not target.exists() or target.read_bytes() != content:
+            write(target, content, 0o600 if target.suffix == ".key" else 0o644)
+    for request in component.requests:
+        component_pki.ensure(request)
+    if component.user:
+        access = Access(cluster, component.server, component.user, component.requests[0].name)
+        save(component_pki.folder / "kubeconfig", render(access, component_pki))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

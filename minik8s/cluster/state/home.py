@@ -1,0 +1,245 @@
+"""A cluster's state directory, ``$MK8S_HOME/NAME/``, and the locks that guard it.
+
+cluster.json     the cluster's spec (cluster.spec)
+location         the path at which it last ran (cluster.origin)
+kubeconfig       the administrator's kubeconfig, which the user may change
+kubeconfigs/     one for each component, and one for mk8s itself
+pki/             keys and certificates, in kubeadm's layout
+etcd/<member>/   the store's data
+nodes/<node>/    the kubelet's root directory
+nodefs/<node>/   with --layout kubeadm, the node's own files
+replaced/        the store's data before each repair
+logs/            one file for each process
+run/             pid files, the supervisor's socket and lock
+"""
+
+import contextlib
+import errno
+import fcntl
+import os
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from minik8s.cluster import ClusterError
+from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.linux.privileges import has_root, outer_user
+
+#: How much of a port reservation file is read; enough for about a thousand clusters.
+_MAX_FILE_BYTES = 1 << 16
+OWN_KUBECONFIG = "mk8s"
+_NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,18}[a-z0-9])?")
+
+
+def root() -> Path:
+    """Return the directory that holds all clusters: ``$MK8S_HOME``, by default ``~/.mk8s``."""
+    return Path(os.path.abspath(os.path.expanduser(os.environ.get("MK8S_HOME") or "~/.mk8s")))
+
+
+class Home:
+    """The paths in one cluster's state directory. Constructing it touches nothing on disk."""
+
+    def __init__(self, name: str, parent: Path | None = None) -> None:
+        if not _NAME.fullmatch(name):
+            raise ClusterError(
+                f"{name!r} cannot name a cluster: use up to 20 lower-case letters, digits and '-', "
+                "beginning and ending with a letter or digit"
+            )
+        self.name = name
+        self.path = (parent or root()) / name
+        self.spec_file = self.path / "cluster.json"
+        self.kubeconfig = self.path / "kubeconfig"
+        self.kubeconfigs = self.path / "kubeconfigs"
+        self.pki = self.path / "pki"
+        self.logs = self.path / "logs"
+        self.run = self.path / "run"
+        self.clock = self.run / "clock"
+
+    @classmethod
+    def at(cls, path: str | Path) -> "Home":
+        """Return the Home for a cluster directory given by its full path."""
+        folder = Path(path)
+        return cls(folder.name, folder.parent)
+
+    @property
+    def temporary(self) -> bool:
+        """Whether this is a temporary cluster, which is removed when its owner exits (:mod:`operations.temporary`)."""
+        return self.path.parent.parent.name == ".temporary"
+
+    @property
+    def own_kubeconfig(self) -> Path:
+        """The kubeconfig with which mk8s manages this cluster, whatever context the user selects in ``kubeconfig``.
+
+        A cluster that an older release started has none until its next ``up``, and gets the user's.
+        """
+        own = self.kubeconfigs / OWN_KUBECONFIG
+        return own if own.exists() else self.kubeconfig
+
+    @property
+    def containerd(self) -> Path:
+        """The directory of the cluster's own containerd, with its images and containers."""
+        return self.path / "containerd"
+
+    def node(self, name: str) -> Path:
+        return self.path / "nodes" / name
+
+    def manifests(self, node: str) -> Path:
+        """Return a node's static pod directory."""
+        return self.node(node) / "manifests"
+
+    def shutdown_socket(self, node: str) -> Path:
+        """Return the socket on which a node's kubelet is asked to stop its pods."""
+        return self.node(node) / "shutdown.sock"
+
+    def etcd(self, member: str) -> Path:
+        return self.path / "etcd" / member
+
+    def log(self, process: str) -> Path:
+        return self.logs / f"{process}.log"
+
+    def exists(self) -> bool:
+        return self.spec_file.exists()
+
+    def create(self) -> None:
+        """Create the cluster's directories with mode 0700, since they hold keys."""
+        try:
+            for folder in (self.path, self.kubeconfigs, self.pki, self.logs, self.run):
+                folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        except OSError as error:
+            raise _unusable(error) from None
+
+    def processes_recorded(self) -> list[str]:
+        """List the names of the processes that have a pid file, running or not."""
+        return sorted(file.stem for file in self.run.glob("*.pid")) if self.run.is_dir() else []
+
+    @contextmanager
+    def locked(self, on_wait: Callable[[], None]) -> Iterator[None]:
+        """Hold the cluster's lock, which serializes ``up`` and ``down``. Calls ``on_wait`` if another holds it."""
+        try:
+            self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        except OSError as error:
+            raise _unusable(error) from None
+        # Beside the folder, not in it: `down --purge` removes the folder while others wait for the lock.
+        with flock(self.path.parent / f".{self.name}.lock", on_wait):
+            yield
+
+
+def _unusable(error: OSError) -> Exception:
+    if error.errno in (errno.ENOSPC, errno.EDQUOT):
+        return error  # cluster.failure has the advice for that
+    return ClusterError(f"cannot make {error.filename}: {error.strerror} (set MK8S_HOME to a folder of yours)")
+
+
+def clusters() -> list[Home]:
+    """List all clusters in ``$MK8S_HOME``, running or not."""
+    folder = root()
+    if not folder.is_dir():
+        return []
+    names = [file.parent.name for file in sorted(folder.glob("*/cluster.json"))]
+    return [Home(name, folder) for name in names if _NAME.fullmatch(name)]
+
+
+def _network_namespace() -> int:
+    """Return the inode number that identifies our network namespace.
+
+    Port reservations record it, because several namespaces may share a reservation file but ports conflict only
+    within one.
+    """
+    return os.stat("/proc/self/ns/net").st_ino if system.LINUX else 0
+
+
+def _reserved(descriptor: int) -> list[tuple[int, int, list[int]]]:
+    """Parse a reservation file into ``(pid, network namespace, ports)`` of live supervisors.
+
+    Another user's file counts only for that user's own processes.
+    """
+    entries = []
+    owner = os.fstat(descriptor).st_uid
+    for line in os.pread(descriptor, _MAX_FILE_BYTES, 0).decode(errors="replace").splitlines():
+        with contextlib.suppress(ValueError, OSError):
+            pid, network, *ports = map(int, line.split())
+            if system.start_time(pid) and owner in (os.geteuid(), system.owner(pid)):
+                entries.append((pid, network, ports))
+    return entries
+
+
+def _reserved_by_others() -> Iterator[tuple[int, int, list[int]]]:
+    """Yield the entries of every reservation file on this machine that we may read."""
+    # A plain user's cluster has a /run of its own, with links to the machine's (cluster.rootless).
+    for folder in ("/run", "/run/.host", "/tmp"):
+        for path in Path(folder).glob("mk8s-*.lock"):
+            with contextlib.suppress(OSError):
+                descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
+                try:
+                    yield from _reserved(descriptor)
+                finally:
+                    os.close(descriptor)
+
+
+class Reservations:
+    """A host-wide file that lists the ports of each running cluster, so that no other cluster picks them.
+
+    A port stays reserved while its process restarts and nothing listens on it. A cluster's reservations lapse when
+    its supervisor exits.
+    """
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        os.fchmod(descriptor, 0o644)  # other users read it
+        self._entries = _reserved(descriptor)
+
+    def ports(self, supervisor: int) -> set[int]:
+        """Return the ports reserved in our network namespace by all supervisors except the one with the pid
+        ``supervisor``.
+
+        Other users' reservations are included if their files are readable.
+        """
+        our_namespace = _network_namespace()
+        reserved: set[int] = set()
+        for pid, namespace, ports in [*self._entries, *_reserved_by_others()]:
+            if pid != supervisor and namespace == our_namespace:
+                reserved.update(ports)
+        return reserved
+
+    def add(self, supervisor: int, ports: set[int]) -> None:
+        """Replace the reservations of the supervisor with this pid."""
+        entries = [(pid, namespace, reserved) for pid, namespace, reserved in self._entries if pid != supervisor]
+        entries.append((supervisor, _network_namespace(), sorted(ports)))
+        text = "".join(f"{pid} {namespace} {' '.join(map(str, reserved))}\n" for pid, namespace, reserved in entries)
+        os.ftruncate(self._descriptor, 0)
+        os.pwrite(self._descriptor, text.encode(), 0)
+
+
+@contextmanager
+def machine_lock() -> Iterator[Reservations]:
+    """Hold the host-wide lock under which ports and subnets are allocated, and yield the port reservations."""
+    # A folder of our own where possible: in /tmp another user could own the name and keep us waiting.
+    folder = "/run" if has_root() else os.environ.get("XDG_RUNTIME_DIR") or "/tmp"
+    with flock(Path(folder) / f"mk8s-{outer_user()}.lock", lambda: None) as descriptor:
+        yield Reservations(descriptor)
+
+
+@contextmanager
+def flock(path: Path, on_wait: Callable[[], None]) -> Iterator[int]:
+    """Hold an exclusive lock on a file, and yield its descriptor. Calls ``on_wait`` first if another holds it."""
+    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            on_wait()
+            fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def write(path: Path, content: bytes, mode: int = 0o600) -> None:
+    """Replace a file atomically without fsync; for files that ``up`` can regenerate."""
+    statefile.write(path, content, mode=mode, durable=False)
+
+
+def short_path(path: Path) -> contextlib.AbstractContextManager[str]:
+    """Provide an alias of a Unix socket path that fits the kernel's limit, however deep its directory is."""
+    return system.socket_path(path)

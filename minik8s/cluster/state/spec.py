@@ -1,0 +1,378 @@
+"""A cluster's spec, stored in ``cluster.json``: its component counts, subnet, ports and settings.
+
+Addresses, flags and process names are all derived from it.
+"""
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, field, fields
+from typing import Any, NotRequired, TypedDict
+
+import orjson
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.state import origin
+from minik8s.cluster.state.home import Home, clusters
+from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
+
+SERVICE_CIDR = "10.96.0.0/16"
+SERVICE_CIDR6 = "fd00:10:96::/112"
+KUBERNETES_SERVICE_IP = "10.96.0.1"
+DNS_SERVICE_IP = "10.96.0.10"
+CLUSTER_DOMAIN = "cluster.local"
+#: Holds the mount namespaces of nodes that have their own files, under the names of their network namespaces.
+MOUNT_NAMESPACES = "/run/mk8s-nodes"
+#: The variables that name files of the machine, which such a node does not have.
+MACHINE_VARIABLES = ("KUBECONFIG", "PYTHONHOME", "PYTHONPATH", "TMPDIR", "VIRTUAL_ENV")
+#: Container runtime -> its default endpoint.
+RUNTIMES = {
+    "native": "native://",
+    "docker": "unix:///var/run/docker.sock",
+    "containerd": "unix://{home}/containerd/cri.sock",
+}
+
+_ONE_YEAR = 365 * 86_400
+#: Subnets 10.64.0.0/16 to 10.95.0.0/16: the next one belongs to Services.
+SLOTS = 32
+#: Every process of hollow nodes decodes the changes of all pods, so fewer processes cost less.
+_HOLLOW_NODES_PER_PROCESS = 2500
+
+
+class WireGuardSettings(TypedDict):
+    """The WireGuard settings of a joined host.
+
+    - ``key`` and ``port`` are the public key and UDP port of the host that created the cluster.
+    - ``network`` is this node's pod CIDR.
+    - ``address`` is this node's own address in that CIDR.
+    """
+
+    key: str
+    port: int
+    network: str
+    address: str
+
+
+class JoinedSettings(TypedDict):
+    """The settings of a host that ran ``mk8s join``: how to reach the cluster, and its networks."""
+
+    server: str  # the API server's URL
+    first: str  # the first host's address
+    address: str  # this host's address
+    pods: str  # the cluster's pod CIDR
+    dns: str  # the cluster DNS address
+    wireguard: NotRequired[WireGuardSettings]
+    members: NotRequired[str]  # control planes only: the earlier store members, as in --initial-cluster
+    store: NotRequired[str]  # the client URL of the member that added this one
+    votes: NotRequired[bool]  # this member was promoted from learner
+
+
+#: The optional parts of ``cluster.json``. Functional syntax, because one stored key has a hyphen.
+Settings = TypedDict(
+    "Settings",
+    {
+        "names": list[str],  # node names in order; later nodes are node-4, node-5 ...
+        "removed": list[str],  # removed nodes, whose numbers stay reserved
+        "nodes": dict[str, dict[str, Any]],  # node -> its labels and taints
+        "fault-injection": bool,  # the API servers serve /debug/faults
+        "flags": dict[str, list[str]],  # component, process, "upstream" or "upstream-COMPONENT" -> extra flags
+        "published": list[list[Any]],  # [protocol, host address, host port, node, node port]
+        "proxy": str,  # iptables or nftables
+        "hosts": list[str],  # the API server's names and addresses for other hosts
+        "validity": float,  # certificate lifetime in seconds
+        "dual": bool,  # IPv6 as well as IPv4
+        "ingress-stand-in": bool,  # the ingress controller serves the classes nginx and traefik; true if absent
+        "disabled-addons": list[str],  # the fields of the cluster file's addons that are false
+        "machines": bool,  # other hosts may join
+        "wireguard": bool,  # hosts that join use WireGuard
+        "store": str,  # the address on which store members of other hosts reach ours
+        "store-elsewhere": dict[str, Any],  # the API server's flags for an external etcd
+        "hollow": dict[str, str],  # the hollow kubelet's flags, by name; "nodes" is the total of all its processes
+        "upstream": dict[str, str],  # component or process name -> the upstream binary that runs in its place
+        "layout": str,  # kubeadm: nodes have their own files, and the store and the control plane run in pods
+        "joined": JoinedSettings,  # present on a host that joined
+    },
+    total=False,
+)
+
+
+@dataclass
+class Spec:
+    """The stored description of one cluster.
+
+    - ``endpoint``: the socket of an external containerd, or of a Docker engine other than the default.
+    - ``slot``: the number of its subnet.
+    - ``bridged``: whether nodes have their own network namespaces.
+    - ``rootless``: whether those are inside a user namespace (:mod:`cluster.host.networking.rootless`).
+    - ``ports``: endpoint (``etcd-0/client``, ``apiserver-0`` ...) -> TCP port.
+    """
+
+    name: str
+    nodes: int = 1
+    etcd: int = 1
+    apiservers: int = 1
+    runtime: str = "native"
+    endpoint: str = ""
+    bridged: bool = True
+    slot: int = 0
+    ports: dict[str, int] = field(default_factory=dict)
+    settings: Settings = field(default_factory=Settings)
+    rootless: bool = False
+    #: Fields written by a newer version, preserved in case that version runs again.
+    unknown: dict[str, Any] = field(default_factory=dict)
+    #: Whether iptables was installed when the cluster last started. If not, Services are forwarded in userspace.
+    iptables: bool = True
+
+    def __post_init__(self) -> None:
+        if self.runtime not in RUNTIMES:
+            raise ClusterError(f"--runtime {self.runtime}: use one of {', '.join(RUNTIMES)}")
+        if not 0 <= self.nodes <= 100:
+            raise ClusterError(f"--nodes {self.nodes}: use 1 to 100, or 0 for a control plane alone")
+        has_own_members = "store-elsewhere" not in self.settings and "layout" not in self.settings
+        if self.etcd not in (1, 3, 5, 7) and has_own_members:
+            raise ClusterError(f"--etcd {self.etcd}: a store has 1, 3, 5 or 7 members")
+        if not 1 <= self.apiservers <= 9:
+            raise ClusterError(f"--apiservers {self.apiservers}: use 1 to 9")
+        for name in self.all_node_names if self.hollow_nodes else ():
+            if name.startswith("hollow-") and name.removeprefix("hollow-").isdecimal():
+                raise ClusterError(f"node {name}: such names belong to the hollow nodes; choose another")
+
+    @classmethod
+    def load(cls, home: Home) -> "Spec":
+        spec = statefile.load(home.spec_file, lambda data: cls.from_dict(orjson.loads(data)))
+        if spec is None:
+            raise ClusterError(
+                f"{home.spec_file} is damaged, and has no usable backup. Restore the cluster from one, or run "
+                f"'mk8s down --name {home.name}' and then 'mk8s up --name {home.name}' "
+                "with the flags that created the cluster: its objects and volumes are kept"
+            )
+        return spec
+
+    @classmethod
+    def from_dict(cls, values: dict[str, Any]) -> "Spec":
+        """Build a Spec from the content of ``cluster.json``, preserving unknown fields."""
+        known = {spec_field.name for spec_field in fields(cls)} - {"unknown"}
+        unknown = {name: value for name, value in values.items() if name not in known}
+        return cls(**{name: value for name, value in values.items() if name in known}, unknown=unknown)
+
+    def save(self, home: Home) -> None:
+        content = orjson.dumps(self.as_dict(), option=orjson.OPT_INDENT_2) + b"\n"
+        statefile.save(home.spec_file, content, durable=not home.temporary)
+
+    def as_dict(self) -> dict[str, Any]:
+        values = asdict(self)
+        return values.pop("unknown") | values
+
+    @property
+    def validity(self) -> float:
+        """The lifetime of the cluster's certificates, in seconds."""
+        return float(self.settings.get("validity", _ONE_YEAR))
+
+    @property
+    def limitations(self) -> str:
+        """A description of the features that this cluster lacks on this host; empty if none."""
+        if not system.LINUX:
+            return "containers need Linux: the pods of hollow nodes run no program, and Services do not answer"
+        if self.bridged or "joined" in self.settings:  # a machine that has joined needs no bridge of the cluster
+            losses = {"rootless": self.rootless_limitations, "without iptables": self.iptables_limitations}
+            return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
+        userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
+        from minik8s.componentbase.linux.privileges import has_root
+
+        on_docker_bridge = self.runtime == "docker" and not has_root()
+        pod_network = "are on Docker's bridge" if on_docker_bridge else "share this machine's network"
+        unreachable = "" if has_root() else "; Services answer on NodePorts only, not on ClusterIPs"
+        return f"pods {pod_network}, {userspace}, and there is no cluster DNS{unreachable}"
+
+    @property
+    def rootless_limitations(self) -> str:
+        if not self.rootless:
+            return ""
+        from minik8s.componentbase.linux import cgroups
+
+        has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
+        limits = "" if has_cgroups else "no resource limits, and "
+        return f"pods have {limits}egress for TCP and DNS only; NodePorts answer on 127.0.0.1"
+
+    @property
+    def iptables_limitations(self) -> str:
+        if self.iptables or not self.bridged:
+            return ""
+        return (
+            "NetworkPolicies are not enforced; Services are forwarded in userspace (slower, no SCTP, no client "
+            "addresses, and hostNetwork pods cannot share their ports); no IPv6, and no other machine can join"
+        )
+
+    @property
+    def all_node_names(self) -> list[str]:
+        """The names of all nodes, including removed ones. A node's position is its number, which is never reused."""
+        custom_names = self.settings.get("names", [])
+        return [*custom_names, *(f"node-{number}" for number in range(len(custom_names) + 1, self.nodes + 1))]
+
+    @property
+    def node_names(self) -> list[str]:
+        removed = self.settings.get("removed", ())
+        return [name for name in self.all_node_names if name not in removed]
+
+    @property
+    def hollow_nodes(self) -> int:
+        """The number of hollow nodes."""
+        return int(self.settings.get("hollow", {}).get("nodes", 0))
+
+    @property
+    def hollow_processes(self) -> dict[str, range]:
+        """The names of the processes that run hollow nodes, each with the numbers of its nodes."""
+        numbers = range(1, self.hollow_nodes + 1)
+        step = _HOLLOW_NODES_PER_PROCESS
+        return {f"hollow-kubelet-{i // step}": numbers[i : i + step] for i in range(0, len(numbers), step)}
+
+    def _number(self, node: str) -> int:
+        names = self.all_node_names
+        if node in names:
+            return names.index(node) + 1
+        suffix = node.rpartition("-")[2]
+        return int(suffix) if suffix.isdecimal() else 0
+
+    @property
+    def members(self) -> list[str]:
+        """The names of the cluster's etcd members; empty with an external etcd, or one in a pod."""
+        return [f"etcd-{number}" for number in range(self.etcd)]
+
+    @property
+    def api_names(self) -> list[str]:
+        return [f"apiserver-{number}" for number in range(self.apiservers)]
+
+    def runtime_endpoint(self, home: Home) -> str:
+        """Return the kubelets' ``--container-runtime-endpoint``."""
+        if self.runtime == "docker" and self.endpoint:
+            return f"docker+{self.endpoint}"  # its socket may have any name
+        return self.endpoint or RUNTIMES[self.runtime].format(home=home.path)
+
+    @property
+    def bridge(self) -> str:
+        return f"mk8s{self.slot}"
+
+    @property
+    def subnet(self) -> str:
+        """Return the cluster's subnet: nodes use its first 256 addresses, pods its upper half."""
+        return f"10.{64 + self.slot}.0.0/16"
+
+    @property
+    def cluster_cidr(self) -> str:
+        return f"10.{64 + self.slot}.128.0/17" if self.bridged else "10.244.0.0/16"
+
+    @property
+    def dual(self) -> bool:
+        """Whether nodes, pods and Services have IPv6 addresses, too."""
+        return bool(self.settings.get("dual"))
+
+    @property
+    def families(self) -> tuple[int, ...]:
+        """The IP versions that the cluster uses."""
+        return (4, 6) if self.dual else (4,)
+
+    @property
+    def cluster_cidr6(self) -> str:
+        return f"fd00:10:{64 + self.slot}::/56"
+
+    @property
+    def cluster_cidrs(self) -> str:
+        """The pod CIDRs, one per IP family, comma-separated as in flags."""
+        return f"{self.cluster_cidr},{self.cluster_cidr6}" if self.dual else self.cluster_cidr
+
+    @property
+    def service_cidrs(self) -> str:
+        return f"{SERVICE_CIDR},{SERVICE_CIDR6}" if self.dual else SERVICE_CIDR
+
+    @property
+    def host_address(self) -> str:
+        """The host's address, at which nodes reach the API server."""
+        return f"10.{64 + self.slot}.0.1" if self.bridged else "127.0.0.1"
+
+    @property
+    def machine_address(self) -> str:
+        """The address at which pods reach the machine that created the cluster: ``host.minik8s.internal``."""
+        if "joined" in self.settings:
+            return self.settings["joined"]["first"]
+        return ROOTLESS_HOST_ADDRESS if self.rootless else self.host_address
+
+    @property
+    def dns_address(self) -> str:
+        """The cluster DNS address; empty if nodes share the host's network, where port 53 is not theirs."""
+        return DNS_SERVICE_IP if self.bridged else ""
+
+    def node_address(self, node: str) -> str:
+        return f"10.{64 + self.slot}.0.{10 + self._number(node)}" if self.bridged else "127.0.0.1"
+
+    @property
+    def node_network6(self) -> str:
+        """The nodes' IPv6 network, just above the pod range. The host is ``::1`` in it."""
+        return f"fd00:10:{64 + self.slot}:100::/64"
+
+    def node_address6(self, node: str) -> str:
+        """Return a node's IPv6 address, which ends in the same digits as its IPv4 address."""
+        return f"{self.node_network6.removesuffix('/64')}{10 + self._number(node)}"
+
+    def reached_at(self, node: str) -> str:
+        """Return the address at which the host reaches a node's or the gateway's ports."""
+        return "127.0.0.1" if self.rootless else self.node_address(node)
+
+    def namespace(self, node: str) -> str:
+        """Return the name of a node's network namespace.
+
+        It starts with the bridge's name, because clusters in different MK8S_HOMEs may have the same name.
+        """
+        return f"{self.bridge}-{self.name}-{node}"
+
+    def link(self, node: str) -> str:
+        """Return the name of the host's end of a node's veth pair, within the kernel's 15 characters."""
+        return f"{self.bridge}n{self._number(node)}"
+
+    def preferred_ports(self) -> dict[str, int]:
+        """Return the preferred port, upstream's where there is one, for each endpoint in the host's network."""
+        ports: dict[str, int] = {}
+        for number, member in enumerate(self.members):
+            ports[f"{member}/client"] = 2379 + 100 * number
+            ports[f"{member}/peer"] = 2380 + 100 * number
+            ports[f"{member}/metrics"] = 2381 + 100 * number
+        for number, name in enumerate(self.api_names):
+            ports[name] = 6443 + number
+        ports |= {"scheduler": 10259, "controllers": 10257, "published": 10255}
+        ports |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
+        if "controllers" in self.settings.get("upstream", {}):
+            ports["provisioner"] = 10261
+        if "machines" in self.settings:
+            ports["keeper"] = 10253
+        if self.rootless:
+            ports |= {"ingress/http": 8880, "ingress/https": 8843}
+        if not system.LINUX:  # it cannot have a loopback address of its own there
+            ports["federation"] = 10262
+        if self.runtime == "containerd" and not self.endpoint:
+            ports["containerd"] = 1338
+        if not self.bridged:
+            ports |= {"ingress/http": 8880, "ingress/https": 8843, "ingress/health": 10254, "cloud": 10258}
+            for number, node in enumerate(self.all_node_names):
+                ports[f"kubelet-{node}"] = 10250 if number == 0 else 11250 + 10 * number
+                ports[f"proxy-{node}/health"] = 10256 if number == 0 else 11256 + 10 * number
+                ports[f"proxy-{node}/metrics"] = 10249 if number == 0 else 11249 + 10 * number
+        return ports
+
+    def has_addon(self, name: str) -> bool:
+        return name not in self.settings.get("disabled-addons", ())
+
+    def port(self, endpoint: str) -> int:
+        return self.ports[endpoint]
+
+    def api_url(self, number: int = 0, *, host: str = "127.0.0.1") -> str:
+        return f"https://{host}:{self.port(f'apiserver-{number % self.apiservers}')}"
+
+
+def others(home: Home) -> Iterator[Spec]:
+    """Yield the specs of the other clusters in ``$MK8S_HOME``, skipping any that cannot be loaded.
+
+    A copy that never ran is skipped too: the subnet and ports in its spec are its original's.
+    """
+    for other in clusters():
+        if other.path != home.path and not origin.original(other.path):
+            with contextlib.suppress(ClusterError):
+                yield Spec.load(other)

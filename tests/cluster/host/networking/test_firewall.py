@@ -1,0 +1,149 @@
+"""A cluster's network behind the host's firewall, in a network namespace that plays the host."""
+
+import contextlib
+import os
+import socket
+import subprocess
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import hostchecks
+from minik8s.cluster.host.networking import firewall, network
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.spec import Spec
+from tests.cluster.machines.lan import Lan
+from tests.security.wires import inside, run, sysctl
+
+pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "nft")]
+
+OWNER = "/tmp/a-cluster-behind-a-firewall"
+POLICIES = (
+    "*filter\n:INPUT DROP [0:0]\n:FORWARD DROP [0:0]\n:OUTPUT {} [0:0]\n"
+    "-A INPUT -i lo -j ACCEPT\n-A OUTPUT -o lo -j ACCEPT\nCOMMIT\n"
+)
+FIREWALLS = {
+    "iptables input": ("iptables-restore", POLICIES.format("ACCEPT")),
+    "iptables output": ("iptables-restore", POLICIES.format("DROP")),
+    "nftables policies": (
+        "nft -f -",
+        "table inet filter {\n"
+        + "".join(
+            f"chain {hook} {{ type filter hook {hook} priority 0; policy drop; }}\n"
+            for hook in ("input", "forward", "output")
+        )
+        + "}\n",
+    ),
+    "nftables reject behind a jump": (
+        "nft -f -",
+        "table ip mine { chain last { reject; }\n chain in { type filter hook input priority 10; jump last; }\n }\n",
+    ),
+}
+
+
+@pytest.fixture
+def lan():
+    with Lan("host", "neighbour") as made, inside(made.namespace("host")):
+        yield made
+
+
+@pytest.fixture
+def spec(lan):
+    made = Spec(f"fw{os.getpid()}", slot=7)
+    yield made
+    network.remove(made, OWNER)
+
+
+def load(command, rules):
+    subprocess.run(command.split(), input=rules, text=True, check=True)
+
+
+def ruleset():
+    """Return the nftables ruleset, without counters and the empty built-in chains that iptables creates on first use."""
+    lines = (line.strip() for line in run("nft", "--stateless", "list", "ruleset").splitlines())
+    return [line for line in lines if line and not line.startswith(("table", "chain ", "}", "type"))]
+
+
+def connects(source, target, address, seconds=20.0):
+    with inside(target):
+        server = socket.create_server((address, 0))
+    with inside(source):
+        client = socket.socket()
+    with server, client:
+        client.settimeout(seconds)
+        return client.connect_ex(server.getsockname()) == 0
+
+
+@pytest.mark.parametrize("iptables", [True, False], ids=["with iptables", "without"])
+@pytest.mark.parametrize("name", FIREWALLS)
+def test_only_the_bridge_passes_the_firewall_and_removal_restores_it(lan, spec, name, iptables):
+    load(*FIREWALLS[name])
+    spec.iptables, before = iptables, ruleset()
+    network.ensure(spec, OWNER)
+    opened = ruleset()
+    network.ensure(spec, OWNER)
+    assert ruleset() == opened
+    host, neighbour, node = lan.namespace("host"), lan.namespace("neighbour"), spec.namespace("node-1")
+    assert connects(node, host, spec.host_address)
+    assert connects(host, node, spec.node_address("node-1"))
+    assert connects(node, neighbour, lan.addresses["neighbour"])
+    run("ip", "-n", neighbour, "route", "add", spec.subnet, "via", lan.addresses["host"])
+    assert not connects(neighbour, host, lan.addresses["host"], 0.2)
+    assert not connects(neighbour, node, spec.node_address("node-1"), 0.2)
+    assert "incompatible" not in run("iptables-save")
+    assert network.remove(spec, OWNER) == []
+    assert ruleset() == before
+
+
+def test_without_iptables_forwarding_is_enabled_only_for_the_cluster(lan, spec, monkeypatch):
+    monkeypatch.setattr(network, "has_iptables", lambda: False)
+    spec.iptables = False
+    sysctl("net/ipv4/ip_forward", "0")
+    network.ensure(spec, OWNER)
+    assert connects(spec.namespace("node-1"), lan.namespace("neighbour"), lan.addresses["neighbour"])
+    assert network.remove(spec, OWNER) == []
+    assert run("iptables", "-S", "FORWARD") == "-P FORWARD DROP\n"
+
+
+@contextlib.contextmanager
+def owned_table(name):
+    """Create an nftables table that only its owning process may change, like firewalld's."""
+    chain = "chain in { type filter hook input priority 10; iif lo accept; reject with tcp reset; }; "
+    with subprocess.Popen(["nft", "-i"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as daemon:
+        daemon.stdin.write(f"add table inet {name} {{ flags owner; {chain} }}\nlist tables\n")
+        daemon.stdin.flush()
+        assert any(line.startswith("table inet") for line in daemon.stdout)
+        yield
+
+
+def test_a_table_that_cannot_be_changed_is_reported_with_the_rules_it_needs(spec):
+    with owned_table("guard"), pytest.raises(ClusterError, match=r'table guard: iifname "mk8s7" accept'):
+        network.ensure(spec, OWNER)
+
+
+def test_bridge_is_added_to_and_removed_from_firewallds_trusted_zone(spec, tmp_path, monkeypatch):
+    """This firewall-cmd only records its arguments, so the nodes stay blocked."""
+    (tmp_path / "firewall-cmd").write_text(f'#!/bin/sh\necho "$@" >>{tmp_path}/calls\n')
+    (tmp_path / "firewall-cmd").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    with owned_table("firewalld"):
+        with pytest.raises(ClusterError, match="fix: sudo firewall-cmd --zone=trusted --change-interface=mk8s7"):
+            network.ensure(spec, OWNER)
+        assert network.remove(spec, OWNER) == []
+    calls = (tmp_path / "calls").read_text().splitlines()
+    assert calls == ["--zone=trusted --change-interface=mk8s7", "--zone=trusted --remove-interface=mk8s7"]
+
+
+@pytest.mark.parametrize(
+    ("command", "rules"),
+    [("iptables-restore", "*filter\n:INPUT DROP [0:0]\nCOMMIT\n"), FIREWALLS["nftables policies"]],
+    ids=["iptables", "nftables"],
+)
+def test_a_firewall_that_drops_loopback_is_refused_with_a_command_that_fixes_it(spec, monkeypatch, command, rules):
+    monkeypatch.setattr(firewall, "_PROBE_SECONDS", 0.1)
+    load(command, rules)
+    with pytest.raises(ClusterError, match=r"the firewall blocks connections to 127\.0\.0\.1") as raised:
+        hostchecks.preflight(spec, "", Progress(quiet=True), accept_less=False)
+    run("sh", "-c", str(raised.value).partition("fix: ")[2].replace("sudo ", ""))
+    monkeypatch.undo()
+    assert firewall.connects("127.0.0.1")

@@ -1,0 +1,95 @@
+"""The planning of a snapshot restore, tested without a store."""
+
+from typing import Any
+
+import orjson
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import snapshots
+from minik8s.cluster.state.home import Home
+
+
+def pod(phase: str = "Running", uid: str = "1", text: str = "a", **meta: Any) -> bytes:
+    metadata = {"name": "web", "uid": uid, "labels": {"text": text}, **meta}
+    status = {"phase": phase, "podIP": "10.0.0.1", "conditions": [{"type": "PodScheduled"}, {"type": "Ready"}]}
+    return orjson.dumps({"metadata": metadata, "spec": {"nodeName": "node-1"}, "status": status})
+
+
+def wanted(key: str, then: bytes | None, now: bytes | None) -> Any:
+    value = snapshots.restored_value(f"/registry/{key}", then, now)
+    return value if value in (None, then, now) else orjson.loads(value)
+
+
+def test_restore_reverts_recreates_and_deletes_objects() -> None:
+    assert wanted("configmaps/a/b", b"1", b"2") == b"1"
+    assert wanted("configmaps/a/b", b"1", None) == b"1"
+    assert wanted("configmaps/a/b", None, b"2") is None
+
+
+def test_events_and_leases_are_not_restored() -> None:
+    for kind in ("events", "leases"):
+        assert wanted(f"{kind}/a/b", b"1", None) is None
+        assert wanted(f"{kind}/a/b", b"1", b"2") == b"2"
+        assert wanted(f"{kind}/a/b", None, b"2") is None
+    assert wanted("leases/kube-system/kube-scheduler", None, b"2") == b"2"
+
+
+def test_running_pod_keeps_its_status_and_gets_its_saved_labels() -> None:
+    assert wanted("pods/a/web", pod(podIP="old"), pod(podIP="old", managedFields=[1])) == pod(
+        podIP="old", managedFields=[1]
+    )
+    changed = wanted("pods/a/web", pod(), pod(phase="Pending", text="b"))
+    assert changed["metadata"]["labels"] == {"text": "a"}
+    assert changed["status"]["phase"] == "Pending"
+
+
+@pytest.mark.parametrize("now", [None, pod("Succeeded"), pod(uid="2"), pod(deletionTimestamp="now")])
+def test_deleted_bare_pod_is_recreated_with_a_new_uid(now: bytes | None) -> None:
+    again = wanted("pods/a/web", pod(), now)
+    assert again["metadata"]["uid"] not in ("1", "2")
+    assert again["spec"] == {"nodeName": "node-1"}
+    assert again["status"] == {"phase": "Pending", "conditions": [{"type": "PodScheduled"}]}
+
+
+def test_deleted_owned_pod_is_left_to_its_controller() -> None:
+    owned = pod(ownerReferences=[{"uid": "9", "controller": True}])
+    assert wanted("pods/a/web", owned, None) is None
+    ended = pod("Succeeded", ownerReferences=[{"uid": "9", "controller": True}])
+    assert wanted("pods/a/web", ended, None) == ended
+
+
+def test_restore_updates_first_then_deletes_then_creates_pods() -> None:
+    one, two = (f'{{"metadata":{{"uid":"{uid}"}}}}'.encode() for uid in "12")
+    saved = {"pods/a/web": pod(), "secrets/a/again": one, "replicasets/a/web": one, "namespaces/old": one}
+    present = {"secrets/a/again": two, "replicasets/a/web": one + b" ", "pods/a/more": pod(), "namespaces/new": one}
+    steps = snapshots.changes(
+        {f"/registry/{key}": value for key, value in saved.items()},
+        {f"/registry/{key}": (value, 7) for key, value in present.items()},
+    )
+    assert [[(change.key.removeprefix("/registry/"), change.revision) for change in step] for step in steps] == [
+        [("namespaces/old", 0), ("replicasets/a/web", 7)],
+        [("namespaces/new", 7), ("secrets/a/again", 7), ("pods/a/more", 7)],
+        [("secrets/a/again", 0), ("pods/a/web", 0)],
+    ]
+
+
+def test_owners_are_restored_before_their_dependents() -> None:
+    def owned(uid: str, *owners: str) -> bytes:
+        return orjson.dumps({"metadata": {"uid": uid, "ownerReferences": [{"uid": owner} for owner in owners]}})
+
+    saved = {"a": owned("3", "2"), "b": owned("2", "1"), "c": owned("1"), "d": owned("5", "4"), "e": owned("4")}
+    circle = {"x": owned("7", "8"), "y": owned("8", "7")}
+    first, going, last = snapshots.changes(
+        {f"/registry/{key}": value for key, value in (saved | circle).items()}, {"/registry/e": (owned("6"), 7)}
+    )
+    assert "".join(change.key[-1] for change in first) == "cbaxy"
+    assert "".join(change.key[-1] for change in going) == "e"
+    assert "".join(change.key[-1] for change in last) == "ed", (
+        "what takes the place of another comes last, and so do its own"
+    )
+
+
+def test_snapshot_name_cannot_be_a_path(tmp_path: Any) -> None:
+    with pytest.raises(ClusterError, match="cannot name a snapshot"):
+        snapshots.file(Home("x", tmp_path), "../../etc/passwd")

@@ -1,0 +1,113 @@
+"""A Compose cluster's kubeconfig, and how it resumes after a crash of the engine."""
+
+import contextlib
+import os
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+import yaml
+from docker.errors import APIError
+
+from minik8s.cluster.providers.compose import composed
+from minik8s.cluster.providers.compose.composed import write_kubeconfig
+from tests.conftest import REPOSITORY
+
+OURS = b"""{
+  "current-context": "mk8s-compose",
+  "clusters": [{"name": "mk8s-compose", "cluster": {"server": "https://127.0.0.1:6443"}}],
+  "users": [{"name": "admin@mk8s-compose", "user": {"client-key-data": "bmV3"}}],
+  "contexts": [{"name": "mk8s-compose", "context": {"cluster": "mk8s-compose", "user": "admin@mk8s-compose"}}]
+}"""
+
+
+def test_compose_removes_only_an_unchanged_kubeconfig_and_keeps_the_users_changes(tmp_path: Path) -> None:
+    target = tmp_path / "kubeconfig"
+    write_kubeconfig(OURS, target)
+    composed._remove_kubeconfig(OURS, target)
+    assert not target.exists()
+    changed = yaml.safe_load(OURS)
+    changed["contexts"][0]["context"]["namespace"] = "shop"
+    changed["clusters"].append({"name": "work", "cluster": {"server": "https://work"}})
+    target.write_text(yaml.safe_dump(changed).replace("bmV3", "b2xk"))
+    composed._remove_kubeconfig(OURS, target)
+    write_kubeconfig(OURS, target)
+    assert yaml.safe_load(target.read_text()) == changed
+
+
+def test_compose_kubeconfig_is_private_to_the_directorys_owner(tmp_path: Path) -> None:
+    target = tmp_path / "kubeconfig"
+    target.write_text("clusters:\n- name: mk8s-compose\n")  # as kubectl config writes
+    write_kubeconfig(OURS, target)
+    assert yaml.safe_load(target.read_bytes()) == yaml.safe_load(OURS)
+    assert target.stat().st_mode & 0o777 == 0o600
+    assert target.stat().st_uid == tmp_path.stat().st_uid
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b"",
+        b"a: [",
+        b"\xff",
+        b"[]",
+        b"clusters: []",
+        b"clusters: [{name: work}]",
+    ],
+)
+def test_unrelated_file_named_kubeconfig_is_not_overwritten(tmp_path: Path, content: bytes) -> None:
+    target = tmp_path / "kubeconfig"
+    target.write_bytes(content)
+    with pytest.raises(FileExistsError):
+        write_kubeconfig(OURS, target)
+    assert target.read_bytes() == content
+
+
+def test_symlink_named_kubeconfig_is_not_followed(tmp_path: Path) -> None:
+    target = tmp_path / "kubeconfig"
+    os.symlink(tmp_path / "elsewhere", target)
+    with pytest.raises(FileExistsError):
+        write_kubeconfig(OURS, target)
+    assert not (tmp_path / "elsewhere").exists()
+
+
+def test_small_compose_override_has_one_of_each_component() -> None:
+    services = yaml.safe_load((REPOSITORY / "docker-compose.yml").read_text())["services"]
+    changes = yaml.safe_load((REPOSITORY / "small.yml").read_text())["services"]
+    left = {name for name in services if "profiles" not in changes.get(name, {})}
+    assert set(changes) <= set(services)
+    assert left == {
+        *("pki", "admin", "etcd-0", "apiserver-0", "scheduler-0", "controllers-0", "node-1", "node-1-proxy"),
+        *("ingress", "cloud"),
+    }
+
+
+class EngineThatRefusesNode:
+    def __init__(self):
+        self.started = []
+
+    def containers(self, **_):
+        return [{"Id": name, "Labels": {"com.docker.compose.service": name}} for name in ("node-1", "etcd-0")]
+
+    def inspect_container(self, _):
+        return {
+            "Config": {"Labels": {"com.docker.compose.project": "p"}},
+            "State": {"Status": "exited", "FinishedAt": datetime.now(UTC).isoformat()},
+            "HostConfig": {"RestartPolicy": {"Name": "unless-stopped"}, "NetworkMode": "p_cluster"},
+        }
+
+    def start(self, name):
+        if name == "node-1":
+            raise APIError("500", explanation="id already in use")
+        self.started.append(name)
+
+
+def test_service_that_the_engine_refuses_does_not_keep_the_others_down(tmp_path, monkeypatch):
+    engine = EngineThatRefusesNode()
+    monkeypatch.setattr(composed, "_engine", lambda: contextlib.nullcontext(engine))
+    interrupted = tmp_path / "interrupted"
+    interrupted.touch()
+    with pytest.raises(SystemExit, match=r"does not start node-1: id already in use\n.*--force-recreate"):
+        composed._resume(interrupted)
+    assert engine.started == ["etcd-0"]
+    assert interrupted.exists(), "the next start tries again"

@@ -1,0 +1,113 @@
+"""What ``--layout kubeadm`` cannot do is refused, before anything is created or changed."""
+
+import shutil
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import _relocation, backup, repair, snapshots
+from minik8s.cluster.operations.up import UpOptions, up
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers._kubeadm import checks
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+pytestmark = pytest.mark.linux
+
+QUIET = Progress(quiet=True)
+
+
+def spec_of(settings=(), **fields):
+    return Spec("demo", etcd=0, settings={"layout": "kubeadm", **dict(settings)}, **fields)
+
+
+def stored(folder, spec):
+    home = Home("demo", folder)
+    home.create()
+    spec.save(home)
+    _relocation.record_location(home)
+    return home
+
+
+@pytest.fixture(autouse=True)
+def iptables(monkeypatch):
+    monkeypatch.setattr(checks.network, "has_iptables", lambda: True)
+
+
+@pytest.mark.parametrize(
+    ("spec", "complaint"),
+    [
+        (spec_of(nodes=0), "does not go with --nodes 0"),
+        (spec_of(runtime="docker"), "does not go with --runtime docker"),
+        (spec_of(apiservers=2), "more than one control-plane node or API server"),
+        (spec_of({"hollow": {"nodes": "5"}}), "hollow nodes"),
+        (spec_of({"upstream": {"scheduler": "/bin/true"}}), "--upstream"),
+        (spec_of({"hosts": ["example.test"]}), "--listen"),
+        (spec_of({"dual": True}), "ipFamily: dual"),
+        (spec_of({"flags": {"proxy-node-1": ["--v=4"]}}), "set flags.proxy"),
+        (spec_of({"flags": {"apiserver": ["--audit-policy-file=/a.yaml"]}}), "add the flag and a volume"),
+    ],
+)
+def test_unsupported_feature_is_refused(spec, complaint):
+    with pytest.raises(ClusterError, match=complaint):
+        checks.check(spec, None, "", is_running=False)
+
+
+def test_machine_without_namespaces_or_iptables_is_told_what_is_missing(monkeypatch):
+    with pytest.raises(ClusterError, match="namespaces of their own, and not root"):
+        checks.check(spec_of(bridged=False), None, "not root", is_running=False)
+    monkeypatch.setattr(checks.network, "has_iptables", lambda: False)
+    with pytest.raises(ClusterError, match="needs iptables"):
+        checks.check(spec_of(), None, "", is_running=False)
+
+
+def test_extra_mounts_change_only_while_the_cluster_is_down():
+    changed = spec_of({"flags": {"kubelet-node-1": ["--node-mounts=/a=/b"]}})
+    checks.check(changed, spec_of(), "", is_running=False)
+    with pytest.raises(ClusterError, match="extraMounts of node-1 cannot change while it runs"):
+        checks.check(changed, spec_of(), "", is_running=True)
+
+
+def test_control_plane_does_not_move():
+    role = {"nodes": {"node-2": {"labels": {"node-role.kubernetes.io/control-plane": ""}}}}
+    with pytest.raises(ClusterError, match="runs on node-1, and cannot move"):
+        checks.check(spec_of(role, nodes=2), spec_of(nodes=2), "", is_running=False)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(
+    ("options", "complaint"),
+    [({"layout": "kind"}, "use kubeadm"), ({"layout": "kubeadm", "etcd": 3}, "one store member")],
+)
+def test_bad_option_creates_nothing(tmp_path, options, complaint):
+    with pytest.raises(ClusterError, match=complaint):
+        up(UpOptions("demo", parent=tmp_path, **options), QUIET)
+    assert not (tmp_path / "demo").exists()
+
+
+def test_existing_cluster_keeps_its_layout(tmp_path):
+    stored(tmp_path, Spec("demo"))
+    with pytest.raises(ClusterError, match="was made without --layout"):
+        up(UpOptions("demo", parent=tmp_path, layout="kubeadm"), QUIET)
+
+
+@pytest.mark.parametrize("relocate", [shutil.copytree, shutil.move])
+def test_copied_or_moved_cluster_is_refused_and_left_as_it_is(tmp_path, relocate):
+    home = stored(tmp_path / "first", spec_of())
+    relocate(tmp_path / "first", tmp_path / "second")
+    with pytest.raises(ClusterError, match=f"runs only in {home.path}"):
+        up(UpOptions("demo", parent=tmp_path / "second"), QUIET)
+    assert (tmp_path / "second/demo/location").read_text() == f"{home.path}\n"
+
+
+def test_commands_on_the_store_point_to_etcdctl(tmp_path):
+    home = stored(tmp_path, spec_of())
+    for command in (
+        lambda: backup.save(home, tmp_path / "backup.tgz", QUIET),
+        lambda: repair.take_snapshot(home),
+        lambda: repair.repair(home, QUIET),
+        lambda: snapshots.store(home),
+    ):
+        with pytest.raises(ClusterError, match=r"in a pod: use etcdctl"):
+            command()
+    assert not (tmp_path / "backup.tgz").exists()
