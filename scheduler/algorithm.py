@@ -1,8 +1,8 @@
 """The scheduling algorithm: filter the nodes, score the feasible ones, pick one of the best at random.
 
-It does no I/O and only reads the scheduler cache. A plugin is *local* if its result depends only on the pod and the
-one node. Pods that agree on all the fields such plugins read (replicas of a workload) have the same *shape*. Local
-results are cached per shape and node, so the next replica re-evaluates only the nodes that have changed. Upstream:
+It does no I/O and only reads the scheduler cache. Pods that agree on their requests, ports, images, tolerations and
+node affinity (replicas of a workload) have the same *shape*. The results of plugins that declare themselves *local*
+are cached per shape and node, so the next replica re-evaluates only the nodes that have changed. Upstream:
 ``schedulePod`` in ``pkg/scheduler/schedule_one.go``.
 """
 
@@ -39,8 +39,7 @@ class ScheduleResult:
 class _Shape(dict[NodeInfo, NodeResult]):
     """Each node's filter and score results for a group of pods with identical scheduling fields, such as replicas.
 
-    It covers only the plugins whose result depends on nothing but the pod and that node (``Plugin.local``). A node is
-    evaluated when it is first looked up.
+    It covers only the plugins that set ``Plugin.local``. A node is evaluated when it is first looked up.
     """
 
     __slots__ = ("_distinct", "_filters", "_final_scorers", "_generation", "_raw_scorers", "image_epoch", "normalizing")
@@ -296,7 +295,8 @@ class Algorithm:
 
 
 def _add_normalized_scores(totals: list[float], plugin: Plugin, raw: Sequence[float]) -> list[float]:
-    if raw.count(raw[0]) == len(raw) or plugin.normalize is None:
+    if raw.count(raw[0]) == len(raw):
         return totals
+    scores = raw if plugin.normalize is None else plugin.normalize(raw)
     weight = plugin.weight
-    return [total + weight * score for total, score in zip(totals, plugin.normalize(raw), strict=True)]
+    return [total + weight * score for total, score in zip(totals, scores, strict=True)]

@@ -59,6 +59,12 @@ _OWNERS = {
     ("apps", "StatefulSet"): ("apps/v1", "statefulsets"),
 }
 _BUDGETS = ("policy/v1", "poddisruptionbudgets")
+#: The plugins that read nothing of what :func:`trimmed` drops. With any other plugin, bound pods are cached whole.
+_ACCEPT_TRIMMED_PODS = frozenset((
+    "DynamicResources", "ImageLocality", "InterPodAffinity", "NodeAffinity", "NodeName", "NodePorts",
+    "NodeResourcesBalancedAllocation", "NodeResourcesFit", "NodeUnschedulable", "NodeVolumeLimits", "PodTopologySpread",
+    "TaintToleration", "VolumeBinding", "VolumeRestrictions", "VolumeZone",
+))  # fmt: skip
 
 
 async def served_resources(client: Client, versions: Sequence[str]) -> set[tuple[str, str]]:
@@ -132,6 +138,8 @@ class _Parts:
         devices = Devices(client)
         claims = DynamicResources(devices)
         setup = _setup(configuration, client, WorkloadSelectors(services, owners), storage, claims)
+        plugin_classes = {type(plugin).__name__ for plugins in setup.profiles.values() for plugin in plugins}
+        self.trims_pods = plugin_classes <= _ACCEPT_TRIMMED_PODS
         self.queue = SchedulingQueue(
             setup.hinting,
             current_world().monotonic,
@@ -179,10 +187,8 @@ async def run(options: Options, world: World = MACHINE) -> None:
     health = HealthServer.from_options(options)
     health.constant_metrics = BUILD_INFO
     deduplicate = Deduplicator()
-    # Extenders, which only a configuration file can add, are sent whole pods.
-    factory = InformerFactory(
-        client, transform=deduplicate if options.configuration else lambda obj: deduplicate(trimmed(obj))
-    )
+    parts: _Parts
+    factory = InformerFactory(client, transform=lambda obj: deduplicate(trimmed(obj) if parts.trims_pods else obj))
     started = False
     health.add_check("apiserver", client.not_ready, ready_only=True)
     health.add_check("informers", lambda: factory.unsynced() if started else "not started", ready_only=True)

@@ -25,8 +25,13 @@ class ClusterEvent(IntFlag):
     DEVICE_TAINT = auto()
     #: An update of the pending pod itself.
     OWN_CHANGE = auto()
+    NODE_DELETE = auto()
+    #: Updates of a node or a bound pod that have no flag above, such as of an annotation.
+    NODE_OTHER = auto()
+    POD_OTHER = auto()
 
     FREED = POD_SCALED_DOWN | POD_DELETE
+    ANY = 2 * POD_OTHER - 1
 
     @property
     def label(self) -> str:
@@ -55,4 +60,7 @@ _LABELS = {
     ClusterEvent.DEVICE_SLICE: "ResourceSliceUpdate",
     ClusterEvent.DEVICE_TAINT: "DeviceTaintRuleUpdate",
     ClusterEvent.OWN_CHANGE: "PodUpdate",
+    ClusterEvent.NODE_DELETE: "NodeDelete",
+    ClusterEvent.NODE_OTHER: "NodeUpdate",
+    ClusterEvent.POD_OTHER: "AssignedPodUpdate",
 }

@@ -53,11 +53,11 @@ class EventHandlers:
 
     def node_changed(self, node: Object) -> None:
         info, change = self._cache.set_node(node)
-        if change:
-            self._queue.move(change, None, info)
+        self._queue.move(change or ClusterEvent.NODE_OTHER, None, info)
 
     def node_deleted(self, node: Object) -> None:
         self._cache.remove_node(node["metadata"]["name"])
+        self._queue.move(ClusterEvent.NODE_DELETE)
 
     def namespace_changed(self, namespace: Object) -> None:
         name = namespace["metadata"]["name"]
@@ -137,14 +137,14 @@ class EventHandlers:
         previous = self._cache.pod(info.uid)
         self._cache.set_pod(info)
         if previous is None or previous is self._cache.pod(info.uid):
-            return  # no change that affects other pods
+            self._queue.move(ClusterEvent.POD_OTHER, previous, info)
+            return
         event = ClusterEvent(0)
         if previous.labels != info.labels:
             event |= ClusterEvent.POD_LABELS
         if previous.requests != info.requests:
             event |= ClusterEvent.POD_SCALED_DOWN
-        if event:
-            self._queue.move(event, previous, info)
+        self._queue.move(event or ClusterEvent.POD_OTHER, previous, info)
 
 
 def _claim_statuses(pod: Object) -> Any:

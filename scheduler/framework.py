@@ -3,8 +3,8 @@
 For a pod, ``filter`` returns a function that rejects unsuitable nodes (PreFilter and Filter), and ``score`` a
 function that rates a node, 0 to 100 after normalization (PreScore and Score). Both return None to be skipped.
 
-A plugin is *local* if its results depend only on the pod's spec and the one node. Such results are cached until the
-node changes, and reused for pods with the same scheduling fields. Other plugins run for every pod.
+By default a plugin runs for every pod, and a pod that it rejected is retried after any change to that pod, a bound
+pod or a node. ``local``, ``events`` and ``hint`` opt in to shortcuts. A plugin must not modify what it is given.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -67,15 +67,21 @@ class ClusterView(Protocol):
 class Plugin:
     """Base class of scheduling plugins.
 
-    - ``local``: its results depend only on the pod and the one node, so they can be cached.
+    - ``local``: caches its results for each node, and reuses them for similar pods. Set it only if they depend on
+      nothing but the fields in ``PodInfo.shape`` and that node's name, labels, taints, resources, ports and images.
+      A subclass does not inherit it.
     - ``weight``: multiplies its score.
     - ``events``: the cluster events after which a pod that it rejected may be schedulable.
     """
 
     name: str
-    local: bool = True
+    local: bool = False
     weight: int = 1
-    events: ClusterEvent = ClusterEvent(0)
+    events: ClusterEvent = ClusterEvent.ANY
+
+    def __init_subclass__(cls) -> None:
+        super().__init_subclass__()
+        cls.local = vars(cls).get("local", False)
 
     def narrow(self, pod: PodInfo) -> "set[str] | Rejection | None":
         """Restrict the nodes to filter, like upstream's PreFilterResult.

@@ -117,7 +117,7 @@ class SchedulingQueue:
                 self._move_to(pod, ACTIVE, "PodUpdate")
         elif pod.subqueue == ACTIVE and info.priority != old.priority:
             self._move_to(pod, ACTIVE, "PodUpdate")
-        elif pod.subqueue == UNSCHEDULABLE and (old.spec != info.spec or old.labels != info.labels):
+        elif pod.subqueue == UNSCHEDULABLE and _is_updated(old, info):
             self._reconsider(pod, ClusterEvent.OWN_CHANGE, old, info)
 
     def delete(self, uid: str) -> None:
@@ -153,7 +153,7 @@ class SchedulingQueue:
         if self._pods.get(pod.info.uid) is not pod:
             return  # deleted meanwhile
         pod.rejected_by = plugins
-        for events in [self._plugins[name].events for name in plugins] or list(ClusterEvent):
+        for events in [self._plugins[name].events for name in plugins] or [ClusterEvent.ANY]:
             self._awaited_events |= events
         pod.timestamp = self._clock()
         self._move_to(pod, UNSCHEDULABLE)
@@ -248,3 +248,9 @@ class SchedulingQueue:
             self._on_change()
         elif subqueue == UNSCHEDULABLE:
             self._unschedulable[uid] = pod
+
+
+def _is_updated(old: PodInfo, new: PodInfo) -> bool:
+    """Return whether a pod's spec, labels or annotations differ. Its status changes with each failed attempt."""
+    same_annotations = old.pod["metadata"].get("annotations") == new.pod["metadata"].get("annotations")
+    return old.spec != new.spec or old.labels != new.labels or not same_annotations

@@ -59,7 +59,6 @@ class ExtenderPlugin(Plugin):
     """A plugin that applies the extenders' filter and score results to the pods being scheduled."""
 
     name = _NAME
-    local = False
     events = (
         ClusterEvent.NODE_ADD
         | ClusterEvent.NODE_ALLOCATABLE

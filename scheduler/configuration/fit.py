@@ -21,6 +21,8 @@ _Scorer = Callable[[int, int], int]
 class ConfiguredFit(NodeResourcesFit):
     """NodeResourcesFit with a profile's scoring strategy and ignored resources."""
 
+    local = True
+
     def __init__(self, arguments: FitArguments, ignored: Sequence[str] = ()) -> None:
         """Configure the plugin. ``ignored`` lists resources to ignore in addition to those in the arguments."""
         self._strategy = arguments.scoringStrategy

@@ -156,6 +156,7 @@ class _HintRouter(Plugin):
     def __init__(self, name: str, plugins: Mapping[str, Plugin]) -> None:
         self.name = name
         self._plugins = plugins
+        self.events = ClusterEvent(0)
         for plugin in plugins.values():
             self.events |= plugin.events
 

@@ -26,7 +26,6 @@ _TIMED_OUT = Rejection(_NAME, "timed out trying to allocate devices", resolvable
 
 class DynamicResources(Plugin):
     name = _NAME
-    local = False
     events = (
         ClusterEvent.NODE_ADD
         | ClusterEvent.NODE_LABELS

@@ -18,6 +18,7 @@ def normalized_image(name: str) -> str:
 
 class ImageLocality(Plugin):
     name = "ImageLocality"
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         containers = [*(pod.spec.get("initContainers") or ()), *(pod.spec.get("containers") or ())]

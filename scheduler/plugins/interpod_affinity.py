@@ -24,7 +24,6 @@ Pair = tuple[str, str]  # (topology key, value)
 
 class InterPodAffinity(Plugin):
     name = _NAME
-    local = False
     weight = 2
     events = (
         ClusterEvent.POD_ADD

@@ -59,6 +59,7 @@ def named_nodes(affinity: Object | None) -> set[str] | None:
 
 class NodeAffinity(Plugin):
     name = _NAME
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     weight = 2
     events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_LABELS | ClusterEvent.OWN_CHANGE
     normalize = staticmethod(proportional)

@@ -12,6 +12,7 @@ _MISMATCH = Rejection("NodeName", "node(s) didn't match the requested node name"
 
 class NodeName(Plugin):
     name = "NodeName"
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     events = ClusterEvent.NODE_ADD
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:

@@ -13,6 +13,7 @@ _TAKEN = Rejection("NodePorts", "node(s) didn't have free ports for the requeste
 
 class NodePorts(Plugin):
     name = "NodePorts"
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     events = ClusterEvent.NODE_ADD | ClusterEvent.POD_DELETE
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:

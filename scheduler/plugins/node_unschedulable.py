@@ -14,6 +14,7 @@ _CORDONED = Rejection("NodeUnschedulable", "node(s) were unschedulable", resolva
 
 class NodeUnschedulable(Plugin):
     name = "NodeUnschedulable"
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_TAINTS | ClusterEvent.OWN_CHANGE
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:

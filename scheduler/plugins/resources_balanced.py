@@ -9,6 +9,7 @@ from minik8s.scheduler.pod import PodInfo
 
 class NodeResourcesBalancedAllocation(Plugin):
     name = "NodeResourcesBalancedAllocation"
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         requests = pod.requests

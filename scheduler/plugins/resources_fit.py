@@ -43,6 +43,7 @@ def insufficient_resources(requests: Requests, node: NodeInfo) -> list[tuple[str
 
 class NodeResourcesFit(Plugin):
     name = _NAME
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.FREED | ClusterEvent.OWN_CHANGE
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:

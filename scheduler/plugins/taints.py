@@ -28,6 +28,7 @@ def untolerated(taints: Sequence[Taint], tolerations: Sequence[Object]) -> Taint
 
 class TaintToleration(Plugin):
     name = _NAME
+    local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     weight = 3
     events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_TAINTS | ClusterEvent.OWN_CHANGE
     normalize = staticmethod(proportional_reversed)

@@ -102,7 +102,6 @@ def _label_values(cluster: ClusterView, key: str) -> Mapping[str, str]:
 
 class PodTopologySpread(Plugin):
     name = _NAME
-    local = False
     weight = 2
     events = (
         ClusterEvent.POD_ADD

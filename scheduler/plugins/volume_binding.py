@@ -22,7 +22,6 @@ _VOLUME_MISSING = Rejection(
 
 class VolumeBinding(Plugin):
     name = _NAME
-    local = False
     events = (
         ClusterEvent.NODE_ADD
         | ClusterEvent.NODE_LABELS

@@ -15,7 +15,6 @@ _TOO_MANY = Rejection(_NAME, "node(s) exceed max volume count", resolvable=True)
 
 class NodeVolumeLimits(Plugin):
     name = _NAME
-    local = False
     events = (
         ClusterEvent.NODE_ADD
         | ClusterEvent.POD_DELETE

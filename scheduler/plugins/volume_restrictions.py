@@ -16,7 +16,6 @@ _IN_USE = Rejection(
 
 class VolumeRestrictions(Plugin):
     name = _NAME
-    local = False
     events = ClusterEvent.POD_DELETE | ClusterEvent.CLAIM
 
     def __init__(self, storage: Storage) -> None:

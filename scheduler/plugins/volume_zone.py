@@ -18,7 +18,6 @@ _LABELS = {
 
 class VolumeZone(Plugin):
     name = _NAME
-    local = False
     events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_LABELS | ClusterEvent.CLAIM | ClusterEvent.VOLUME
 
     def __init__(self, storage: Storage) -> None:

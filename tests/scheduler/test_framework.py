@@ -1,0 +1,90 @@
+"""A plugin that declares no shortcut gets none."""
+
+import copy
+
+import pytest
+
+from minik8s.kubeclient import Client, Config, InformerFactory
+from minik8s.scheduler import component
+from minik8s.scheduler.eventhandlers import EventHandlers
+from minik8s.scheduler.framework import MAX_SCORE, Plugin, proportional
+from minik8s.scheduler.plugins import default_plugins
+from minik8s.scheduler.plugins.image_locality import ImageLocality
+from minik8s.scheduler.queue import SchedulingQueue
+from tests.scheduler.objects import Cluster, node, pod
+
+
+class Favourite(Plugin):
+    name = "Favourite"
+    weight = 100
+
+    def score(self, pod, cluster, feasible):
+        return lambda node: MAX_SCORE if node.name == pod.labels["favourite"] else 0
+
+
+class FavouriteLocality(ImageLocality):
+    weight = 100
+    score = Favourite.score
+
+
+class Prefers(Plugin):
+    def __init__(self, name, weight, local, normalize):
+        self.name = name
+        self.weight = weight
+        self.local = local
+        self.normalize = normalize
+
+    def score(self, pod, cluster, feasible):
+        return lambda node: MAX_SCORE if node.name == self.name else 0
+
+
+@pytest.mark.parametrize("plugin", [Favourite, FavouriteLocality])
+def test_a_plugin_scores_each_pod(plugin):
+    cluster = Cluster(node("a"), node("b"), plugins=[*default_plugins(), plugin()])
+    favourites = list("abbbba")
+    assert [cluster.place(f"p{i}", labels={"favourite": name}) for i, name in enumerate(favourites)] == favourites
+
+
+@pytest.mark.parametrize("local", [False, True])
+@pytest.mark.parametrize("normalize", [None, proportional])
+def test_one_heavy_plugin_outweighs_two_light_ones(local, normalize):
+    plugins = [Prefers(name, weight, local, normalize) for name, weight in [("a", 1), ("a", 1), ("b", 3)]]
+    cluster = Cluster(node("a"), node("b"), plugins=plugins)
+    assert {cluster.place(f"p{i}") for i in range(8)} == {"b"}
+
+
+def annotated(obj):
+    changed = copy.deepcopy(obj)
+    changed["metadata"]["annotations"] = {"changed": "yes"}
+    return changed
+
+
+PENDING = pod("pending")
+BOUND = pod("bound", node_name="a")
+CHANGES = {
+    "node": lambda handlers: handlers.node_changed(annotated(node("a"))),
+    "deleted node": lambda handlers: handlers.node_deleted(node("a")),
+    "bound pod": lambda handlers: handlers.pod_updated(BOUND, annotated(BOUND)),
+    "pending pod": lambda handlers: handlers.pod_updated(PENDING, annotated(PENDING)),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.parametrize(("plugin", "subqueue"), [("Favourite", "backoff"), ("NodePorts", "unschedulable")])
+def test_any_change_retries_a_rejected_pod_unless_the_plugin_lists_its_events(change, plugin, subqueue):
+    cluster = Cluster(node("a"))
+    queue = SchedulingQueue([*default_plugins(), Favourite()], lambda: 0.0)
+    handlers = EventHandlers(cluster.cache, queue, cluster.nominator, {"default-scheduler"})
+    handlers.pod_added(BOUND)
+    handlers.pod_added(PENDING)
+    queued = queue.pop()
+    queue.reject(queued, frozenset([plugin]))
+    CHANGES[change](handlers)
+    assert queued.subqueue == subqueue
+
+
+@pytest.mark.parametrize(("plugin", "trims_pods"), [(ImageLocality, True), (FavouriteLocality, False)])
+async def test_bound_pods_stay_whole_for_an_unknown_plugin(monkeypatch, plugin, trims_pods):
+    monkeypatch.setattr(component, "default_plugins", lambda *args, **kwargs: [plugin()])
+    async with Client(Config("https://nowhere")) as client:
+        assert component._Parts(client, InformerFactory(client), set(), None).trims_pods == trims_pods
