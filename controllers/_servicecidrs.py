@@ -30,6 +30,7 @@ _IN_USE = {
 
 class ServiceCIDRController(BaseController):
     name = "service-cidr-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 1
 
     def __init__(self, context: Context) -> None:

@@ -11,6 +11,7 @@ from minik8s.kubeclient import ApiError
 
 class ClusterRoleAggregationController(BaseController):
     name = "clusterrole-aggregation-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -47,6 +47,7 @@ class DeviceTaintEvictionController(BaseController):
     """
 
     name = "device-taint-eviction-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

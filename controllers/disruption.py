@@ -109,6 +109,7 @@ def stale_at(pod: Object) -> float | None:
 
 class DisruptionController(BaseController):
     name = "disruption-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

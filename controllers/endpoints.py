@@ -160,6 +160,7 @@ def wanted(service: Object, members: Iterable[Object], current: Object | None) -
 
 class EndpointsController(BaseController):
     name = "endpoints-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

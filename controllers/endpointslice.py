@@ -306,6 +306,7 @@ class EndpointSliceTracker:
 
 class EndpointSliceController(BaseController):
     name = "endpointslice-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

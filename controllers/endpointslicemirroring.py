@@ -134,6 +134,7 @@ def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, lis
 
 class EndpointSliceMirroringController(BaseController):
     name = "endpointslice-mirroring-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -28,6 +28,7 @@ def claim_for(pod: Object, volume: Object) -> Object:
 
 class EphemeralVolumeController(BaseController):
     name = "ephemeral-volume-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
 from minik8s.componentbase.world import current_world
+from minik8s.controllers._copying import CopyingFactory
 from minik8s.controllers.options import Options
 from minik8s.controllers.podindex import PodIndex
 from minik8s.controllers.servicepods import ServicePods
@@ -59,13 +60,17 @@ class BaseController:
     """Base class of controllers: event handlers add keys to ``queue``, and workers pass them to ``reconcile``.
 
     A subclass calls ``watch`` in its constructor for each resource that it reads. It starts as soon as those
-    informers have synced.
+    informers have synced. They return copies, which it may modify. With ``shares_cache`` they return the cached objects
+    themselves, which is faster, but a modification would then corrupt the cache of all controllers.
     """
 
     name: ClassVar[str]
     workers: ClassVar[int] = 5
+    shares_cache: ClassVar[bool] = False
 
     def __init__(self, context: Context) -> None:
+        if not self.shares_cache:
+            context = replace(context, informers=CopyingFactory(context.informers), _shared={})
         self.context = context
         self.client = context.client
         self.clock = context.clock

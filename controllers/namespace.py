@@ -101,6 +101,7 @@ def conditions(status: Object, remains: RemainingContent, now: str) -> Object:
 
 class NamespaceController(BaseController):
     name = "namespace-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 10
 
     def __init__(self, context: Context) -> None:

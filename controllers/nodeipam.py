@@ -64,6 +64,7 @@ class NodeIpamController(BaseController):
     """
 
     name = "node-ipam-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 8
 
     def __init__(self, context: Context) -> None:

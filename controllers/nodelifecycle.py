@@ -27,6 +27,7 @@ _REMARK_SECONDS = 1.0
 
 class NodeLifecycleController(BaseController):
     name = "node-lifecycle-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 8
 
     def __init__(self, context: Context) -> None:

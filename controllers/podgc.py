@@ -38,6 +38,7 @@ def _is_out_of_service(node: Object) -> bool:
 
 class PodGCController(BaseController):
     name = "pod-garbage-collector-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -80,6 +80,7 @@ def next_available(owner: Object, active: Sequence[Pod], now: float) -> float | 
 
 class ReplicaSetController(BaseController):
     name = "replicaset-controller"
+    shares_cache = True  # it never modifies a cached object
     component: ClassVar[str] = "replicaset-controller"
     api_version: ClassVar[str] = "apps/v1"
     kind: ClassVar[str] = "ReplicaSet"

@@ -53,6 +53,7 @@ class ResourceClaimController(BaseController):
     """
 
     name = "resourceclaim-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

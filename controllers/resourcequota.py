@@ -66,6 +66,7 @@ def _equal(new: dict[str, str], old: dict[str, str]) -> bool:
 
 class ResourceQuotaController(BaseController):
     name = "resourcequota-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -16,6 +16,7 @@ _DESCRIPTION = "The CA certificates with which pods verify the API server at kub
 
 class RootCACertPublisher(BaseController):
     name = "root-ca-certificate-publisher-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

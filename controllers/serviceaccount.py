@@ -10,6 +10,7 @@ from minik8s.kubeclient import ApiError
 
 class ServiceAccountsController(BaseController):
     name = "serviceaccount-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -22,6 +22,7 @@ _CLAIM_PREFIX = "kubernetes.io/serviceaccount/"
 
 class TokensController(BaseController):
     name = "serviceaccount-token-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

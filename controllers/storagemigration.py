@@ -45,6 +45,7 @@ def next_of(migrations: list[Object]) -> Object | None:
 
 class StorageVersionMigrator(BaseController):
     name = "storage-version-migrator-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 1
 
     def __init__(self, context: Context) -> None:

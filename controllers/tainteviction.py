@@ -20,6 +20,7 @@ def _no_execute_taints(node: Object) -> list[Object]:
 
 class TaintEvictionController(BaseController):
     name = "taint-eviction-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 8
 
     def __init__(self, context: Context) -> None:

@@ -21,6 +21,7 @@ def expires(job: Object) -> float | None:
 
 class TTLAfterFinishedController(BaseController):
     name = "ttl-after-finished-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -38,6 +38,7 @@ def uses(pod: Object, claim: Object) -> bool:
 
 class PVCProtectionController(BaseController):
     name = "persistentvolumeclaim-protection-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -84,6 +85,7 @@ class PVCProtectionController(BaseController):
 
 class PVProtectionController(BaseController):
     name = "persistentvolume-protection-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

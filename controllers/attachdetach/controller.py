@@ -29,6 +29,7 @@ class AttachDetachController(BaseController):
     """
 
     name = "persistentvolume-attach-detach-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 1  # two workers could attach a single-node volume to two nodes
 
     def __init__(self, context: Context) -> None:

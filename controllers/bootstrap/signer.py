@@ -41,6 +41,7 @@ def signed(data: dict[str, str], keys: dict[str, str]) -> dict[str, str]:
 
 class BootstrapSigner(BaseController):
     name = "bootstrap-signer-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -13,6 +13,7 @@ _KEEP_SECONDS = 15 * 60
 
 class PCRCleanerController(BaseController):
     name = "podcertificaterequest-cleaner-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 1
 
     def __init__(self, context: Context) -> None:

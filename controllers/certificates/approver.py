@@ -15,6 +15,7 @@ _RECHECK_SECONDS = 10.0
 
 class CSRApprovingController(BaseController):
     name = "certificatesigningrequest-approving-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -42,6 +42,7 @@ def _has_expired(certificate: bytes, now: float) -> bool:
 
 class CSRCleanerController(BaseController):
     name = "certificatesigningrequest-cleaner-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 class CSRSigningController(BaseController):
     name = "certificatesigningrequest-signing-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -27,6 +27,7 @@ _REQUIRED_STATUS_FIELDS = frozenset(
 
 class DaemonSetController(BaseController):
     name = "daemonset-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -21,6 +21,7 @@ def _hash_index(rs: Object) -> list[str]:
 
 class DeploymentController(BaseController):
     name = "deployment-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

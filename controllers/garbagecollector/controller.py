@@ -44,6 +44,7 @@ OwnerKey = tuple[str, str, str, str, str]
 
 class GarbageCollector(BaseController):
     name = "garbage-collector-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 20
 
     def __init__(self, context: Context) -> None:

@@ -57,6 +57,7 @@ def _may_scale_from_zero(hpa: Object) -> bool:
 
 class HorizontalController(BaseController):
     name = "horizontal-pod-autoscaler-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

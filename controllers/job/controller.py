@@ -23,6 +23,7 @@ _CONTROLLER_NAME = "kubernetes.io/job-controller"
 
 class JobController(BaseController):
     name = "job-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

@@ -45,6 +45,7 @@ class PersistentVolumeController(BaseController):
     """
 
     name = "persistentvolume-binder-controller"
+    shares_cache = True  # it never modifies a cached object
     workers = 1
 
     def __init__(self, context: Context) -> None:

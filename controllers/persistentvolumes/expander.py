@@ -11,6 +11,7 @@ from minik8s.kubeclient.informer import key_of
 
 class ExpandController(BaseController):
     name = "persistentvolume-expander-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

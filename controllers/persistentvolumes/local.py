@@ -37,6 +37,7 @@ class LocalProvisioner(BaseController):
     """Provisions, expands and deletes local volumes. Queue keys with a slash are claims, the others are volumes."""
 
     name = "local-volume-provisioner"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)

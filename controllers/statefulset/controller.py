@@ -21,6 +21,7 @@ _RETAINED = 2
 
 class StatefulSetController(BaseController):
     name = "statefulset-controller"
+    shares_cache = True  # it never modifies a cached object
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
