@@ -68,7 +68,7 @@ def load_zone(name: str) -> tzinfo:
 
     try:
         return ZoneInfo(name)
-    except (KeyError, ValueError, OSError):
+    except (KeyError, ValueError, OSError, TypeError, RecursionError):  # the last two: from importing out of tzdata
         raise ScheduleError(f"unknown time zone {name}") from None
 
 

@@ -1,5 +1,6 @@
 """The one cron parser: whatever validation accepts, the controller can run."""
 
+import zoneinfo
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo
 
@@ -7,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from minik8s.apimachinery.cron import Schedule, problem
+from minik8s.apimachinery.cron import Schedule, load_zone, problem
 
 NOON = datetime(2027, 1, 1, 12, tzinfo=UTC).timestamp()
 
@@ -75,3 +76,14 @@ def test_a_valid_schedule_fires_in_the_future(fields):
         assert "failed to parse int" in problem(text)
     else:
         assert Schedule(text).next_after(NOON) > NOON
+
+
+def test_time_zones_are_known_on_a_machine_without_zoneinfo():
+    zoneinfo.reset_tzpath([])
+    ZoneInfo.clear_cache()
+    try:
+        assert datetime.fromtimestamp(NOON, load_zone("Asia/Tokyo")).hour == 21
+        for name in ("Asia", "Asia/Atlantis", "__init__.py", "__init__/x", "a.b/c", "x" * 300, "a/" * 400 + "b"):
+            assert "unknown time zone" in problem(f"TZ={name} @daily")
+    finally:
+        zoneinfo.reset_tzpath()

@@ -28,7 +28,7 @@ _PREPARE_CLONE = f"""
 cd {CLONE}
 chown -R user:user /home/user
 runuser -u user -- sh -ec '
-    MK8S_EXTRA=docker ./mk8s --help >/dev/null
+    ./mk8s --help >/dev/null
     .venv/bin/python -m compileall -q */
     .venv/bin/python -P minik8s/_installer/lock.py . docker otlp >.venv/pins.txt
     cmp -s .venv/pins.txt wheels/pins.txt ||

@@ -364,10 +364,8 @@ def _validate_time_zone(spec: Object, old_spec: Object | None) -> list[FieldErro
     if zone.lower() == "local":
         detail = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
         return [invalid_value(path, zone, detail)]
-    from zoneinfo import ZoneInfo  # imported lazily: few CronJobs name a zone
-
     try:
-        ZoneInfo(zone)
-    except (KeyError, ValueError, OSError):
+        cron.load_zone(zone)
+    except cron.ScheduleError:
         return [invalid_value(path, zone, f"unknown time zone {zone}")]
     return []

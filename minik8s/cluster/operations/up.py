@@ -192,8 +192,6 @@ def _check_layout(startup: _Startup) -> None:
 def _ensure_libraries(startup: _Startup) -> None:
     if startup.spec.etcd and (error := optional.missing("lmdb")):
         raise ClusterError(error)
-    if startup.spec.runtime == "docker" and (error := optional.install_extra("docker")):
-        raise ClusterError(error)
 
 
 def _detect_iptables(startup: _Startup) -> None:
