@@ -11,8 +11,8 @@ from minik8s.cli.local.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.operations import faults
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
 from minik8s.cluster.processes.health import HealthClient, memory

@@ -10,8 +10,8 @@ from minik8s.cli.local.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.planning import federation
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.processes import control
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home

@@ -131,9 +131,9 @@ def _create(options: TokenCreateOptions) -> None:
     from cryptography import x509
 
     from minik8s.cluster.certs import credentials
-    from minik8s.cluster.host.networking.gateway import full_plan
     from minik8s.cluster.machines import discovery, store, tokens, uploadcerts, wireguard
     from minik8s.cluster.operations import membership
+    from minik8s.cluster.planning.fullplan import full_plan
 
     home = Home(selection.cluster(options.name))
     spec = membership.running(home)

@@ -39,9 +39,9 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         options.name = selection.DEFAULT
     if not options.listen:
         return start
-    from minik8s.cluster.certs import remote_access
+    from minik8s.cluster.planning import listen
 
-    hosts = remote_access.names(options.listen)
+    hosts = listen.names(options.listen)
 
     def listening(requested: UpOptions, progress: Progress) -> Result:
         requested.settings["hosts"] = hosts

@@ -2,7 +2,7 @@
 
 The supervisor does not import the large cryptography library. It runs this short-lived process instead:
 
-    python -m minik8s.cluster.certs.credentials $MK8S_HOME/NAME
+    python -m minik8s.cluster.operations.renewal $MK8S_HOME/NAME
 
 Components pick up renewed files with their next connection (:mod:`componentbase.auth.tlsfiles`).
 """
@@ -12,9 +12,7 @@ import sys
 from collections.abc import Callable
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.planning.parts import Plan
-from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home, flock
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
@@ -77,7 +75,7 @@ def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
             return 1.0  # ``up`` has not written cluster.json yet
         is_first_call = next(calls) == 0
         if not is_first_call:
-            command = [sys.executable, "-P", "-m", "minik8s.cluster.certs.credentials", str(home.path)]
+            command = [sys.executable, "-P", "-m", "minik8s.cluster.operations.renewal", str(home.path)]
             try:
                 process = subprocess.run(
                     command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_TIMEOUT, check=False
@@ -90,28 +88,3 @@ def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
         return interval
 
     return check_certificates
-
-
-def main(folder: str) -> int:
-    from minik8s.cluster.certs import remote_access
-
-    home = Home.at(folder)
-    spec = Spec.load(home)
-    if missing := [f"{name}.key" for name in _AUTHORITIES if not (home.pki / f"{name}.key").exists()]:
-        print(f"certificates are not renewed: {', '.join(missing)} is not in {home.pki}")
-        return 1
-    if renewed := write(spec, home, full_plan(spec, home)):
-        remote_access.kubeconfig(home, spec)
-        if "layout" in spec.settings:
-            from minik8s.cluster.providers._kubeadm import provisioning
-
-            provisioning.refresh(spec, home)
-        print(f"renewed {', '.join(renewed)}")
-    return 0
-
-
-if __name__ == "__main__":
-    try:
-        sys.exit(main(sys.argv[1]))
-    except (ClusterError, OSError) as error:
-        sys.exit(f"certificates are not renewed: {disk.explain(error)}")

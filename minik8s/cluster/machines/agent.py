@@ -19,7 +19,7 @@ from minik8s.apimachinery import podnetworks
 from minik8s.apimachinery.addresses import ipv4_network
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.machines import routing, wireguard
+from minik8s.cluster.machines import joinedhost, routing, wireguard
 from minik8s.cluster.planning import joined
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, JoinedSettings, Spec
@@ -209,7 +209,7 @@ async def renew_certificates(home: Home, now: datetime.datetime) -> bool:
     spec = Spec.load(home)
     planned = joined.plan(spec, home)
     if joined.is_control_plane(spec):
-        names = joined.ensure_certificates(spec, home)
+        names = joinedhost.ensure_certificates(spec, home)
     else:
         expiring = [
             request
@@ -222,6 +222,6 @@ async def renew_certificates(home: Home, now: datetime.datetime) -> bool:
                 await csr.request_certificate(client, request, Path(home.pki))
     if not names:
         return False
-    joined.write_kubeconfigs(spec, home)
+    joinedhost.write_kubeconfigs(spec, home)
     log.info("renewed %s", ", ".join(names))
     return True

@@ -12,7 +12,7 @@ from minik8s.apimachinery import podnetworks
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.machines import _iproute, csr, store, uploadcerts, wireguard
+from minik8s.cluster.machines import _iproute, csr, joinedhost, store, uploadcerts, wireguard
 from minik8s.cluster.machines.tokens import NETWORK
 from minik8s.cluster.planning import joined
 from minik8s.cluster.state.home import Home
@@ -64,7 +64,7 @@ async def bootstrap_node(home: Home, place: JoinTarget, token: str, certificate_
                 await _bootstrap_worker(client, home, spec)
     except (ApiError, TransportError) as error:
         raise ClusterError(f"{place.server} did not accept this machine: {error or type(error).__name__}") from None
-    joined.write_kubeconfigs(spec, home)
+    joinedhost.write_kubeconfigs(spec, home)
     spec.save(home)
     return spec
 
@@ -103,7 +103,7 @@ async def _bootstrap_control_plane(client: "Client", home: Home, spec: Spec, key
     spec.ports |= {endpoint: ports.choose(preferred, ()) for endpoint, preferred in joined.control_ports(node).items()}
     spec.ports["apiserver-0"] = port
     joined_settings["members"] = ""  # marks this host as a control plane, which decides the certificates that it needs
-    joined.ensure_certificates(spec, home)
+    joinedhost.ensure_certificates(spec, home)
     async with _client_as(client, home, "admin") as authenticated:
         network_config = await _load_network_config(spec, home, authenticated)
     if not str(network_config.get("store")).startswith("https://"):

@@ -6,12 +6,10 @@ quorum.
 
 import asyncio
 import contextlib
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.parts import STORE, Plan
-from minik8s.cluster.planning.plan import flags_of
+from minik8s.cluster.planning.joined import _peer_url
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -19,38 +17,6 @@ if TYPE_CHECKING:
     from minik8s.kubeclient import Client
 
 _TIMEOUT = 60.0
-
-
-def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> None:
-    """Change the flags of this host's etcd members in ``plan``, so that they listen on all addresses and advertise
-    ``address``.
-
-    ``known`` lists the existing members, in the form of ``--initial-cluster``.
-    """
-    initial_cluster = [known] if known else []
-    initial_cluster += [f"{member}={_peer_url(spec, address, member)}" for member in spec.members]
-    for number, process in enumerate(plan.processes):
-        if process.tier == STORE:
-            client = spec.port(f"{process.name}/client")
-            peer = spec.port(f"{process.name}/peer")
-            flags = flags_of(
-                listen_client_urls=f"https://0.0.0.0:{client}",
-                advertise_client_urls=f"https://{address}:{client}",
-                listen_peer_urls=f"https://0.0.0.0:{peer}",
-                initial_advertise_peer_urls=f"https://{address}:{peer}",
-                initial_cluster=",".join(initial_cluster),
-                initial_cluster_state="existing" if known else "new",
-            )
-            plan.processes[number] = replace(process, flags=(*process.flags, *flags))
-    plan.certificates = [
-        replace(request, sans=(*request.sans, address)) if request.name.startswith("etcd/") else request
-        for request in plan.certificates
-    ]
-
-
-def _peer_url(spec: Spec, address: str, member: str) -> str:
-    port = spec.port(f"{member}/peer")
-    return f"https://{address}:{port}"
 
 
 def client(home: Home, url: str) -> "Client":

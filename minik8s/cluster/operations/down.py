@@ -104,9 +104,9 @@ def _clean_up_host(home: Home, spec: Spec) -> list[str]:
     problems += wait_for_pod_removal(removing)
 
     if "joined" in spec.settings:
-        from minik8s.cluster.planning import joined
+        from minik8s.cluster.machines import joinedhost
 
-        problems += joined.clean_up(spec, home)
+        problems += joinedhost.clean_up(spec, home)
     elif "machines" in spec.settings and not network.is_taken(spec, str(home.path)):
         from minik8s.cluster.machines import routing
 

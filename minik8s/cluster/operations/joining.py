@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from minik8s.apimachinery import names as naming
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.machines import routing, wireguard
+from minik8s.cluster.machines import joinedhost, routing, wireguard
 from minik8s.cluster.operations import _relocation
 from minik8s.cluster.planning import joined
 from minik8s.cluster.processes import control
@@ -113,7 +113,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
 
     _relocation.claim(home, spec, progress)
     _relocation.record_location(home)
-    joined.repair_credentials(spec, home)
+    joinedhost.repair_credentials(spec, home)
     network.enable_forwarding()
     [node] = spec.node_names
     if "wireguard" in spec.settings["joined"]:  # the kubelet listens on the WireGuard address
@@ -122,8 +122,8 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
     child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)
     control.await_supervisor(home, child)
     if joined.is_control_plane(spec):
-        joined.ensure_certificates(spec, home)
-        joined.write_kubeconfigs(spec, home)
+        joinedhost.ensure_certificates(spec, home)
+        joinedhost.write_kubeconfigs(spec, home)
     control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
     if joined.is_control_plane(spec) and "votes" not in spec.settings["joined"]:
         _promote_member(home, spec, progress)

@@ -7,9 +7,9 @@ from urllib.parse import urlsplit
 
 from minik8s.apimachinery import hollow
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.operations import faults
 from minik8s.cluster.operations.readiness import is_ready
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import NODE_COMPONENTS, STORE, Process
 from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.processes.health import HealthClient, memory

@@ -15,11 +15,11 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.host import hostchecks
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.operations import _datadirs, _relocation
 from minik8s.cluster.operations._allocation import allocate_network
 from minik8s.cluster.operations._desiredspec import desired_spec
 from minik8s.cluster.operations._options import UpOptions
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.progress import Progress

@@ -14,9 +14,9 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import boot
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.operations.readiness import all_healthy
 from minik8s.cluster.operations.up import UpOptions, start
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress

@@ -4,14 +4,10 @@ It runs a kubelet and a proxy in the host's own network namespace, and optionall
 is :class:`cluster.state.spec.JoinedSettings`.
 """
 
-import subprocess
-import sys
 from collections.abc import Mapping
 from dataclasses import replace
-from pathlib import Path
 
-from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.parts import REST, Plan, Process
+from minik8s.cluster.planning.parts import REST, STORE, Plan, Process
 from minik8s.cluster.planning.plan import add_node, flags_of
 from minik8s.cluster.planning.plan import plan as cluster_plan
 from minik8s.cluster.state.home import Home
@@ -82,15 +78,13 @@ def local_view(spec: Spec) -> JoinedNodeSpec:
 def plan(spec: Spec, home: Home) -> Plan:
     """Return the processes, certificates and kubeconfigs that a joined host needs.
 
-    A worker gets these certificates by CSR (:mod:`.csr`); a control plane signs its own.
+    A worker gets these certificates by CSR (:mod:`machines.csr`); a control plane signs its own.
     """
     view = local_view(spec)
     settings = spec.settings["joined"]
     if isinstance(view, JoinedControlPlaneSpec):
-        from minik8s.cluster.machines import store
-
         host_plan = cluster_plan(view, home)
-        store.expose_members(host_plan, view, settings["address"], settings["members"])
+        expose_members(host_plan, view, settings["address"], settings["members"])
         _add_flags(host_plan, JOINABLE)
     else:
         [node] = spec.node_names
@@ -133,91 +127,33 @@ def peer_url(spec: Spec) -> str:
     return f"https://{spec.settings['joined']['address']}:{spec.port(f'etcd-{spec.node_names[0]}/peer')}"
 
 
-def ensure_certificates(spec: Spec, home: Home) -> list[str]:
-    """Issue or renew a joined control plane's certificates with its copy of the CA keys. Return the names of the new
-    ones.
+def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> None:
+    """Change the flags of this host's etcd members in ``plan``, so that they listen on all addresses and advertise
+    ``address``.
+
+    ``known`` lists the existing members, in the form of ``--initial-cluster``.
     """
-    from minik8s.cluster.certs.certificates import Pki
-
-    pki = Pki(home.pki)
-    for name in ("ca", "etcd/ca", "front-proxy-ca"):
-        pki.authority(name, name)
-    for request in plan(spec, home).certificates:
-        pki.ensure(request)
-    return pki.made
-
-
-def repair_credentials(spec: Spec, home: Home) -> None:
-    """Write a worker's kubeconfigs again from its certificates. Raises ClusterError for damage that needs the user.
-
-    A joined host must never make a CA of its own. The host agent requests a worker's damaged certificates again.
-    """
-    from minik8s.cluster.certs import keyfiles
-
-    has_keys = is_control_plane(spec)
-    authorities = keyfiles.AUTHORITIES if has_keys else ("ca",)
-    keys = [home.pki / f"{name}.key" for name in (*authorities, "sa")] if has_keys else []
-    certificates = [home.pki / f"{name}.crt" for name in authorities]
-    damaged = [file for file in keys if keyfiles.read_key(file) is None]
-    damaged += [file for file in certificates if keyfiles.read_certificate(file) is None]
-    if damaged:
-        raise ClusterError(
-            f"{', '.join(map(str, damaged))}: missing or damaged. Copy the same from the pki folder of the cluster's "
-            f"first machine, then run: mk8s up --name {home.name}"
-        )
-    if has_keys:
-        return
-    unusable = [
-        request.name for request in plan(spec, home).certificates if not keyfiles.is_pair(home.pki, request.name)
+    initial_cluster = [known] if known else []
+    initial_cluster += [f"{member}={_peer_url(spec, address, member)}" for member in spec.members]
+    for number, process in enumerate(plan.processes):
+        if process.tier == STORE:
+            client = spec.port(f"{process.name}/client")
+            peer = spec.port(f"{process.name}/peer")
+            flags = flags_of(
+                listen_client_urls=f"https://0.0.0.0:{client}",
+                advertise_client_urls=f"https://{address}:{client}",
+                listen_peer_urls=f"https://0.0.0.0:{peer}",
+                initial_advertise_peer_urls=f"https://{address}:{peer}",
+                initial_cluster=",".join(initial_cluster),
+                initial_cluster_state="existing" if known else "new",
+            )
+            plan.processes[number] = replace(process, flags=(*process.flags, *flags))
+    plan.certificates = [
+        replace(request, sans=(*request.sans, address)) if request.name.startswith("etcd/") else request
+        for request in plan.certificates
     ]
-    if not unusable:
-        write_kubeconfigs(spec, home)
-    elif not _is_readable(home.own_kubeconfig):
-        raise ClusterError(
-            f"{home.own_kubeconfig} and {home.pki / unusable[0]}.crt or its key are damaged, so this node cannot "
-            f"authenticate. Save what you need from its volumes, run 'mk8s down --name {home.name}', and join again"
-        )
 
 
-def _is_readable(kubeconfig: Path) -> bool:
-    from minik8s.componentbase.auth import kubeconfigfile
-
-    try:
-        return bool(kubeconfigfile.read(str(kubeconfig)).get("users"))
-    except kubeconfigfile.ConfigError:
-        return False
-
-
-def write_kubeconfigs(spec: Spec, home: Home) -> None:
-    """Write a joined host's kubeconfigs. The user's has the node's identity, or on a control plane the admin's."""
-    from minik8s.cluster.certs import kubeconfig
-    from minik8s.cluster.certs.certificates import Pki
-
-    pki = Pki(home.pki)
-    identities = plan(spec, home).identities
-    for identity in identities:
-        access = kubeconfig.Access(spec.name, identity.server, identity.user, identity.certificate)
-        kubeconfig.save(home.kubeconfigs / identity.file, kubeconfig.render(access, pki))
-    if is_control_plane(spec):
-        admin = kubeconfig.Access(spec.name, local_view(spec).api_url(), "admin", "admin")
-    else:
-        kubelet = identities[0]
-        admin = kubeconfig.Access(spec.name, kubelet.server, kubelet.user, kubelet.certificate)
-    kubeconfig.renew(home, kubeconfig.render(admin, pki))
-
-
-def clean_up(spec: Spec, home: Home) -> list[str]:
-    """Remove the rules, routes and links that the stopped processes left in the host's network. Return any errors."""
-    from minik8s.cluster.machines import routing
-    from minik8s.cluster.processes import control
-
-    [proxy] = [process for process in plan(spec, home).processes if process.module == "minik8s.proxy"]
-    command = [sys.executable, "-P", "-m", proxy.module, *proxy.flags, "--cleanup"]
-    environment = control.environment()
-    cleanup = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60, env=environment)
-    problems = [f"the proxy's rules: {cleanup.stderr.strip()}"] if cleanup.returncode else []
-    try:
-        routing.remove(spec, joined=True)
-    except ClusterError as error:
-        problems.append(str(error))
-    return problems
+def _peer_url(spec: Spec, address: str, member: str) -> str:
+    port = spec.port(f"{member}/peer")
+    return f"https://{address}:{port}"

@@ -43,9 +43,9 @@ def apply(plan: Plan, spec: Spec, home: Home) -> None:
     if spec.settings.get("machines"):
         _add_host_agent(plan, spec, home)
     if address := spec.settings.get("store"):
-        from minik8s.cluster.machines import store
+        from minik8s.cluster.planning import joined
 
-        store.expose_members(plan, spec, address)
+        joined.expose_members(plan, spec, address)
 
 
 def _add_host_agent(plan: Plan, spec: Spec, home: Home) -> None:

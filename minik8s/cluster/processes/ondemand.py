@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import gateway
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
@@ -126,7 +127,7 @@ class OnDemandStarter:
         """Return the processes that should run now, and a function that says whether an API server is ready."""
         spec = Spec.load(home)
         ports = [spec.port(name) for name in spec.api_names]
-        planned = gateway.full_plan(spec, home)
+        planned = full_plan(spec, home)
         # Keep the processes that an earlier supervisor started.
         for process in planned.on_demand:
             if process.name not in self._unused and pidfile.running(home, process.name):

@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.host.networking.gateway import full_plan
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import API, REST, STORE, Plan
 from minik8s.cluster.planning.plan import plan
 from minik8s.cluster.state.home import Home, Reservations, machine_lock, write

@@ -23,7 +23,6 @@ import sys
 import traceback
 import warnings
 from collections.abc import Callable
-from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
 from typing import TypeVar
@@ -31,19 +30,13 @@ from typing import TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import remedies
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.planning.parts import API, REST, Identity, Plan, Process
-from minik8s.cluster.planning.plan import flags_of
+from minik8s.cluster.planning.fullplan import _HOST_PATH, EGRESS_PORT
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
 
-#: The network namespace that stands in for the host.
-HOST = "host"
-_HOST_PATH = f"/run/netns/{HOST}"
-#: The port of the relay that carries outgoing TCP and DNS to the machine's network.
-EGRESS_PORT = 10253
 _LOOPBACK_CHAIN = "MK8S-LOOPBACK"
 _CLUSTER_SUBNETS = "10.64.0.0/11"
 #: The routing table that gives redirected packets a route.
@@ -429,40 +422,3 @@ def share_loopback(spec: Spec) -> None:
         ["iptables-restore", "--noflush"],
         f"*nat\n:{_LOOPBACK_CHAIN} - [0:0]\n{exempt_rules}\n{redirect_rule}\nCOMMIT\n",
     )
-
-
-# -- the plan ---------------------------------------------------------------------------------------------------------
-
-
-def place(plan: Plan, spec: Spec, home: Home) -> None:
-    """Adapt the processes in ``plan`` to rootless mode, in place.
-
-    Those that would use the host's network move to the cluster's ``host`` network namespace. The ``published``
-    process is added, which relays connections between that namespace and the machine's real network.
-    """
-    address = "0.0.0.0" if spec.settings.get("hosts") else "127.0.0.1"
-    health = spec.port("published")
-    forwards = [
-        f"tcp:127.0.0.1:{port}:{spec.node_address('gateway-0')}:{port}"
-        for port in (spec.port("ingress/http"), spec.port("ingress/https"))
-    ]
-    for member in spec.members:
-        port = spec.port(f"{member}/client")
-        forwards.append(f"tcp:127.0.0.1:{port}:127.0.0.1:{port}")
-    flags = flags_of(secure_port=health, network=_HOST_PATH, way_out=EGRESS_PORT)
-    if spec.nodes:
-        plan.identities.append(Identity("published", "system:kube-proxy", "proxy", spec.api_url()))
-        nodes = "|".join(spec.node_address(node) for node in spec.node_names)
-        flags += flags_of(kubeconfig=home.kubeconfigs / "published", nodes=nodes)
-    for number, process in enumerate(plan.processes):
-        if process.name == "published":  # keep the configured port mappings
-            publish_flag = next(flag for flag in process.flags if flag.startswith("--publish="))
-            forwards.insert(0, publish_flag.removeprefix("--publish="))
-        listens = f"{address}:{spec.port(process.name)}" if process.name in spec.api_names else ""
-        plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)
-    flags += flags_of(publish=",".join(filter(None, forwards)))
-    readyz = f"http://127.0.0.1:{health}/readyz"
-    plan.processes = [process for process in plan.processes if process.name != "published"]
-    # The API server reaches an external etcd through this process, so it cannot wait for the API server.
-    tier = API if "store-elsewhere" in spec.settings else REST
-    plan.processes.append(Process("published", "minik8s.proxy.published", flags, tier, readyz))

@@ -8,8 +8,8 @@ from collections import defaultdict
 from dataclasses import replace
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

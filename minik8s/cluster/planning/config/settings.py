@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.certs import remote_access
+from minik8s.cluster.planning import listen
 from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.state.spec import Settings
 
@@ -50,7 +50,7 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
         "flags": {name: arguments for name, arguments in flags.items() if arguments},
         "published": _published(nodes, names),
         "proxy": "nftables" if config.networking.kubeProxyMode == "nftables" else "iptables",
-        "hosts": remote_access.names(_hosts(config)),
+        "hosts": listen.names(_hosts(config)),
         "validity": config.certificateValidityPeriod,
         "dual": config.networking.ipFamily == "dual",
         "ingress-stand-in": config.ingress.standIn,

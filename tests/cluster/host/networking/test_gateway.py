@@ -8,9 +8,9 @@ import pytest
 from minik8s.addons.ingress import options
 from minik8s.apiserver import options as apiserver_options
 from minik8s.cloud import options as cloud_options
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.planning.config import settings
 from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 

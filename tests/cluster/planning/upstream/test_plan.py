@@ -8,8 +8,8 @@ import pytest
 
 from minik8s.apiserver import _additions
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.planning._upstream.selection import BINARIES
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.controllers import options as controller_options

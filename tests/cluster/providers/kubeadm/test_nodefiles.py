@@ -8,8 +8,8 @@ import yaml
 
 from minik8s.apiserver import options as apiserver
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.host.networking.gateway import full_plan
 from minik8s.cluster.planning import _kubeadm as plan
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.providers._kubeadm import nodefiles, provisioning
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

@@ -1,0 +1,100 @@
+"""The credentials of a host that joined a cluster, and the clean-up of its network."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.joined import is_control_plane, local_view, plan
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+
+def ensure_certificates(spec: Spec, home: Home) -> list[str]:
+    """Issue or renew a joined control plane's certificates with its copy of the CA keys. Return the names of the new
+    ones.
+    """
+    from minik8s.cluster.certs.certificates import Pki
+
+    pki = Pki(home.pki)
+    for name in ("ca", "etcd/ca", "front-proxy-ca"):
+        pki.authority(name, name)
+    for request in plan(spec, home).certificates:
+        pki.ensure(request)
+    return pki.made
+
+
+def repair_credentials(spec: Spec, home: Home) -> None:
+    """Write a worker's kubeconfigs again from its certificates. Raises ClusterError for damage that needs the user.
+
+    A joined host must never make a CA of its own. The host agent requests a worker's damaged certificates again.
+    """
+    from minik8s.cluster.certs import keyfiles
+
+    has_keys = is_control_plane(spec)
+    authorities = keyfiles.AUTHORITIES if has_keys else ("ca",)
+    keys = [home.pki / f"{name}.key" for name in (*authorities, "sa")] if has_keys else []
+    certificates = [home.pki / f"{name}.crt" for name in authorities]
+    damaged = [file for file in keys if keyfiles.read_key(file) is None]
+    damaged += [file for file in certificates if keyfiles.read_certificate(file) is None]
+    if damaged:
+        raise ClusterError(
+            f"{', '.join(map(str, damaged))}: missing or damaged. Copy the same from the pki folder of the cluster's "
+            f"first machine, then run: mk8s up --name {home.name}"
+        )
+    if has_keys:
+        return
+    unusable = [
+        request.name for request in plan(spec, home).certificates if not keyfiles.is_pair(home.pki, request.name)
+    ]
+    if not unusable:
+        write_kubeconfigs(spec, home)
+    elif not _is_readable(home.own_kubeconfig):
+        raise ClusterError(
+            f"{home.own_kubeconfig} and {home.pki / unusable[0]}.crt or its key are damaged, so this node cannot "
+            f"authenticate. Save what you need from its volumes, run 'mk8s down --name {home.name}', and join again"
+        )
+
+
+def _is_readable(kubeconfig: Path) -> bool:
+    from minik8s.componentbase.auth import kubeconfigfile
+
+    try:
+        return bool(kubeconfigfile.read(str(kubeconfig)).get("users"))
+    except kubeconfigfile.ConfigError:
+        return False
+
+
+def write_kubeconfigs(spec: Spec, home: Home) -> None:
+    """Write a joined host's kubeconfigs. The user's has the node's identity, or on a control plane the admin's."""
+    from minik8s.cluster.certs import kubeconfig
+    from minik8s.cluster.certs.certificates import Pki
+
+    pki = Pki(home.pki)
+    identities = plan(spec, home).identities
+    for identity in identities:
+        access = kubeconfig.Access(spec.name, identity.server, identity.user, identity.certificate)
+        kubeconfig.save(home.kubeconfigs / identity.file, kubeconfig.render(access, pki))
+    if is_control_plane(spec):
+        admin = kubeconfig.Access(spec.name, local_view(spec).api_url(), "admin", "admin")
+    else:
+        kubelet = identities[0]
+        admin = kubeconfig.Access(spec.name, kubelet.server, kubelet.user, kubelet.certificate)
+    kubeconfig.renew(home, kubeconfig.render(admin, pki))
+
+
+def clean_up(spec: Spec, home: Home) -> list[str]:
+    """Remove the rules, routes and links that the stopped processes left in the host's network. Return any errors."""
+    from minik8s.cluster.machines import routing
+    from minik8s.cluster.processes import control
+
+    [proxy] = [process for process in plan(spec, home).processes if process.module == "minik8s.proxy"]
+    command = [sys.executable, "-P", "-m", proxy.module, *proxy.flags, "--cleanup"]
+    environment = control.environment()
+    cleanup = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60, env=environment)
+    problems = [f"the proxy's rules: {cleanup.stderr.strip()}"] if cleanup.returncode else []
+    try:
+        routing.remove(spec, joined=True)
+    except ClusterError as error:
+        problems.append(str(error))
+    return problems
