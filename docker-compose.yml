@@ -112,7 +112,7 @@ services:
       sh -c 'exec python -m minik8s.etcd_raft --name=$$HOSTNAME --data-dir=/data
       --listen-client-urls=https://0.0.0.0:2379 --advertise-client-urls=https://$$HOSTNAME:2379
       --listen-peer-urls=https://0.0.0.0:2380 --initial-advertise-peer-urls=https://$$HOSTNAME:2380
-      --initial-cluster=$$MEMBERS
+      --initial-cluster=$$MEMBERS --grow-cluster
       --initial-cluster-state=new --initial-cluster-token=mk8s-compose --listen-metrics-urls=http://127.0.0.1:2381
       --cert-file=/pki/etcd/server.crt --key-file=/pki/etcd/server.key
       --trusted-ca-file=/pki/etcd/ca.crt --client-cert-auth=true
@@ -144,7 +144,7 @@ services:
     <<: *component
     command: &api-command >-
       sh -c 'exec python -m minik8s.apiserver
-      --etcd-servers=$$STORE --etcd-cafile=/pki/etcd/ca.crt
+      --etcd-servers=$$STORE --etcd-cluster-id-file=/data/etcd-cluster-id --etcd-cafile=/pki/etcd/ca.crt
       --etcd-certfile=/pki/apiserver-etcd-client.crt --etcd-keyfile=/pki/apiserver-etcd-client.key
       --bind-address=0.0.0.0 --secure-port=6443 --advertise-address=$$ADDRESS
       --tls-cert-file=/pki/apiserver.crt --tls-private-key-file=/pki/apiserver.key --client-ca-file=/pki/ca.crt
@@ -160,7 +160,7 @@ services:
       --kubelet-client-certificate=/pki/apiserver-kubelet-client.crt --kubelet-client-key=/pki/apiserver-kubelet-client.key
       --kubelet-certificate-authority=/pki/ca.crt'
     environment: {ADDRESS: 10.98.0.20, STORE: &store "https://etcd-0:2379,https://etcd-1:2379,https://etcd-2:2379"}
-    volumes: ["pki-apiserver-0:/pki:ro"]
+    volumes: ["pki-apiserver-0:/pki:ro", "apiserver-0:/data"]
     ports: ["127.0.0.1:${MK8S_API_PORT:-6443}:6443"]
     networks: {cluster: {ipv4_address: 10.98.0.20}}
 
@@ -168,7 +168,7 @@ services:
     <<: *component
     command: *api-command
     environment: {ADDRESS: 10.98.0.21, STORE: *store}
-    volumes: ["pki-apiserver-1:/pki:ro"]
+    volumes: ["pki-apiserver-1:/pki:ro", "apiserver-1:/data"]
     networks: {cluster: {ipv4_address: 10.98.0.21}}
 
   scheduler-0: &scheduler
@@ -295,6 +295,8 @@ volumes:
   pki-cloud:
   pki-admin:
   pods:
+  apiserver-0:
+  apiserver-1:
   etcd-0:
   etcd-1:
   etcd-2:

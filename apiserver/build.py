@@ -1,5 +1,6 @@
 """Builds an API server's parts from its options and wires them together."""
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.resources import RESOURCES, lookup
@@ -36,6 +37,7 @@ def build_context(options: Options) -> Context:
         ca=options.etcd_cafile or None,
         cert=options.etcd_certfile or None,
         key=options.etcd_keyfile or None,
+        cluster_id_file=Path(options.etcd_cluster_id_file) if options.etcd_cluster_id_file else None,
     )
     store = _build_store(client, options)
     # Storage versions come first, so that the cache of a kind with several versions holds the stored one.

@@ -27,6 +27,7 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
     etcd_cafile: str = flag("", "CA certificate that verifies the store")
     etcd_certfile: str = flag("", "client certificate for the store")
     etcd_keyfile: str = flag("", "key of the client certificate for the store")
+    etcd_cluster_id_file: str = flag("", "file that records the store's ID, to refuse other stores after a restart too")
     etcd_prefix: str = flag("/registry", "prefix of all keys in the store")
     bind_address: str = flag("0.0.0.0", "address to listen on")
     secure_port: int = flag(6443, "port to listen on")

@@ -87,6 +87,8 @@ async def serve(config: object) -> int:
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signal_number, stop_requested.set)
     api = Api(member)
+    if config.grow_cluster:
+        member.admit = api.cluster.admit
     health = HealthServer(api)
     if config.initial_corrupt_check:
         from minik8s.etcd_raft.parity.corruption import check

@@ -5,6 +5,7 @@ directory, ours or one that ``etcdctl snapshot restore`` made, or a snapshot fil
 on a copy in ``$TMPDIR``.
 
 - ``read SOURCE`` prints the keys, the peer URLs, the last log entry, and what is damaged.
+- ``voters SOURCE`` prints the number of voting members.
 - ``export SOURCE FILE`` writes a snapshot in etcd's format.
 - ``build SOURCE DIRECTORY`` makes the data directories of a new cluster; see :func:`_build`. SOURCE may be empty.
 - ``join "" DIRECTORY`` makes the data directory of a member that was just added to a cluster; see :func:`_join`.
@@ -57,6 +58,8 @@ def main(argv: list[str]) -> int:
             opened = _open(source, Path(scratch))
             if verb == "read":
                 json.dump(_describe(opened), sys.stdout)
+            elif verb == "voters":
+                print(len(opened.state.membership.conf_state().voters))
             elif verb == "export":
                 _export(opened.state, Path(target[0]))
             elif verb == "join":

@@ -51,6 +51,7 @@ def _file(request: Request, context: Context, name: str) -> Response:
 class _MembersEndpoint:
     def __init__(self, context: Context) -> None:
         self._options = context.options
+        self._client = context.store.client
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         from minik8s.apiserver.routes.members import members
@@ -58,4 +59,5 @@ class _MembersEndpoint:
         request: Request = scope[REQUEST]
         if request.method not in READ:
             raise not_allowed()
-        await write_document(request, json_response({"members": await members(self._options)}, request))
+        rows = await members(self._options, self._client.cluster_id)
+        await write_document(request, json_response({"members": rows}, request))

@@ -20,19 +20,20 @@ class _Reply(NamedTuple):
     error: str = ""
 
 
-async def members(options: Options) -> list[dict[str, Any]]:
+async def members(options: Options, cluster_id: int = 0) -> list[dict[str, Any]]:
     """Return each member's name, role, term and indexes, or the error that kept it from answering.
 
-    Needs no quorum. If no member answers, the result has one entry for each URL of ``--etcd-servers``.
+    Needs no quorum. If no member answers, the result has one entry for each URL of ``--etcd-servers``. A URL that
+    serves another store than ``cluster_id`` always has one.
     """
     replies = await asyncio.gather(*(_query_member(options, url) for url in options.etcd_servers))
+    foreign = [reply for reply in replies if cluster_id and reply.status and reply.status.cluster_id != cluster_id]
+    refused = {reply.url: _Reply(reply.url, error="refused: it is a member of another store") for reply in foreign}
+    replies = [refused.get(reply.url, reply) for reply in replies]
     most_recent = max(replies, key=lambda reply: reply.status.raft_applied_index if reply.status else -1)
     membership = most_recent.members
     if not membership:
-        return [
-            {"name": failure.url, "url": failure.url, "role": "Unreachable", "error": failure.error}
-            for failure in replies
-        ]
+        return [_unknown_row(reply) for reply in replies]
     by_member_id = {reply.status.member_id: reply for reply in replies if reply.status}
     failed = {reply.url: reply for reply in replies if not reply.status}
 
@@ -42,7 +43,13 @@ async def members(options: Options) -> list[dict[str, Any]]:
             reply = await _query_member(options, member.client_urls[0])
         return _row(member, reply or _Reply("", error="it has not started yet"))
 
-    return await asyncio.gather(*map(describe, sorted(membership, key=lambda member: member.name)))
+    rows = await asyncio.gather(*map(describe, sorted(membership, key=lambda member: member.name)))
+    listed = {row["url"] for row in rows}
+    return [*rows, *(_unknown_row(reply) for url, reply in refused.items() if url not in listed)]
+
+
+def _unknown_row(reply: _Reply) -> dict[str, Any]:
+    return {"name": reply.url, "url": reply.url, "role": "Unreachable", "error": reply.error}
 
 
 async def _query_member(options: Options, url: str) -> _Reply:

@@ -7,16 +7,19 @@ Writes are retried only if they were certainly not applied: the request never le
 rejected it before proposing it. Otherwise they raise ``Unavailable`` or ``DeadlineExceeded`` with ``maybe_applied``
 set, and the caller decides.
 
-The client stays with an endpoint until it fails.
+The client stays with an endpoint until it fails, and refuses one that belongs to another store (see ``_identity``).
 """
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
 from typing import Any
 
 from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft import environment
-from minik8s.etcd_raft.client.connection import Connection, Stream
+from minik8s.etcd_raft.client._identity import StoreIdentity
+from minik8s.etcd_raft.client.connection import Connection, Stream, open_channel
 from minik8s.etcd_raft.client.errors import DeadlineExceeded, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import (
     Compare,
@@ -37,11 +40,15 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 
 # Short enough to go unnoticed, long enough not to hammer a store that is down.
 _BACKOFF = Backoff(initial=0.02, cap=0.5)
+_NOT_FOR_LEARNERS = "etcdserver: rpc not supported for learner"
 _READS = frozenset({"Range", "Status", "MemberList", "LeaseTimeToLive", "LeaseLeases", "LeaseKeepAlive", "HashKV"})
 
 
 class EtcdClient:
-    """A client for one etcd cluster, with failover among ``endpoints``. All calls share one connection per endpoint."""
+    """A client for one etcd cluster, with failover among ``endpoints``. All calls share one connection per endpoint.
+
+    ``cluster_id_file`` records which store that is, for the next client that is given the file.
+    """
 
     def __init__(
         self,
@@ -51,11 +58,15 @@ class EtcdClient:
         key: str | None = None,
         *,
         timeout: float = 10.0,
+        cluster_id_file: Path | None = None,
     ) -> None:
         if not endpoints:
             raise ValueError("an etcd client needs at least one endpoint")
         self.timeout = timeout
-        self._connections = [Connection(endpoint, ca, cert, key) for endpoint in endpoints]
+        self._identity = StoreIdentity(endpoints, partial(open_channel, ca=ca, cert=cert, key=key), cluster_id_file)
+        self._connections = [
+            Connection(endpoint, ca, cert, key, partial(self._identity.verify, endpoint)) for endpoint in endpoints
+        ]
         self._current = 0
         self._watches: WatchStream | None = None
 
@@ -202,6 +213,11 @@ class EtcdClient:
 
     # ---- the cluster
 
+    @property
+    def cluster_id(self) -> int:
+        """The ID of this client's store, or 0 while it is unknown."""
+        return self._identity.cluster_id
+
     async def status(self, endpoint: str | None = None, *, timeout: float | None = None) -> Status:
         """Return the status of the member at ``endpoint``, by default the one in use."""
         path = "/etcdserverpb.Maintenance/Status"
@@ -245,7 +261,10 @@ class EtcdClient:
         if repeatable is None:
             repeatable = method in _READS
         path = f"/etcdserverpb.{service}/{method}"
-        return response_type.FromString(await self._send(path, request, timeout, repeatable=repeatable, stream=stream))
+        encoded = await self._send(path, request, timeout, repeatable=repeatable, stream=stream)
+        response = response_type.FromString(encoded)
+        self._identity.revision = response.header.revision or self._identity.revision
+        return response
 
     async def _send(
         self, path: str, request: Any, timeout: float | None, *, repeatable: bool, stream: bool = False
@@ -263,7 +282,11 @@ class EtcdClient:
                     return await _stream_once(connection, path, data, remaining)
                 return await connection.unary(path, data, remaining)
             except EtcdError as error:
-                if not isinstance(error, Unavailable):
+                is_unreachable = isinstance(error, DeadlineExceeded) and not error.maybe_applied
+                if is_unreachable:
+                    self.leave(connection)
+                can_skip_learner = error.details == _NOT_FOR_LEARNERS and len(self._connections) > 1
+                if not isinstance(error, Unavailable) and not can_skip_learner:
                     raise
                 self.leave(connection)
                 if error.maybe_applied and not repeatable:

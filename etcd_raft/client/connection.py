@@ -5,14 +5,15 @@ calls and watches are multiplexed over the connection.
 """
 
 import ssl
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 
 from minik8s.etcd_raft.client.errors import EtcdError, error_from
-from minik8s.etcd_raft.grpc.client import Channel, ClientStream
+from minik8s.etcd_raft.grpc.client import Channel, ClientStream, UnaryCall
 from minik8s.etcd_raft.grpc.status import RpcError
 from minik8s.etcd_raft.tlsinfo import Context, reloading
 
 Metadata = Iterable[tuple[str, str]]
+_Verify = Callable[[UnaryCall], Awaitable[None]]
 
 
 class Stream:
@@ -43,21 +44,11 @@ class Connection:
     ``https://host:port``.
     """
 
-    def __init__(self, endpoint: str, ca: str | None, cert: str | None, key: str | None) -> None:
-        scheme, separator, address = endpoint.partition("://")
-        if not separator:
-            scheme = "http"
-            address = endpoint
-        if scheme not in ("http", "https"):
-            raise ValueError(f"endpoint {endpoint!r}: the scheme has to be http or https")
+    def __init__(
+        self, endpoint: str, ca: str | None, cert: str | None, key: str | None, verify: _Verify | None = None
+    ) -> None:
         self.endpoint = endpoint
-        # A dead peer behind a live route is noticed in about 15 s; etcd's own minimum between pings is 5 s.
-        self._channel = Channel(
-            address.rstrip("/"),
-            _context(ca, cert, key) if scheme == "https" else None,
-            keepalive=10.0,
-            keepalive_timeout=5.0,
-        )
+        self._channel = open_channel(endpoint, ca, cert, key, verify)
 
     async def unary(self, path: str, request: bytes, timeout: float, metadata: Metadata = ()) -> bytes:
         try:
@@ -73,6 +64,21 @@ class Connection:
 
     async def close(self) -> None:
         await self._channel.close()
+
+
+def open_channel(
+    endpoint: str, ca: str | None, cert: str | None, key: str | None, verify: _Verify | None = None
+) -> Channel:
+    """Return a channel that connects on its first call. Raises ValueError for a malformed endpoint."""
+    scheme, separator, address = endpoint.partition("://")
+    if not separator:
+        scheme = "http"
+        address = endpoint
+    if scheme not in ("http", "https"):
+        raise ValueError(f"endpoint {endpoint!r}: the scheme has to be http or https")
+    context = _context(ca, cert, key) if scheme == "https" else None
+    # A dead peer behind a live route is noticed in about 15 s; etcd's own minimum between pings is 5 s.
+    return Channel(address.rstrip("/"), context, keepalive=10.0, keepalive_timeout=5.0, verify=verify)
 
 
 def _context(ca: str | None, cert: str | None, key: str | None) -> Context:

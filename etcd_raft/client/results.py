@@ -115,11 +115,12 @@ class Member:
 class Status:
     """A member's status: version, leader (0 for none), Raft indexes and database size."""
 
-    __slots__ = ("db_size", "db_size_in_use", "errors", "is_learner", "leader", "member_id", "raft_applied_index",
-                 "raft_index", "raft_term", "revision", "version")  # fmt: skip
+    __slots__ = ("cluster_id", "db_size", "db_size_in_use", "errors", "is_learner", "leader", "member_id",
+                 "raft_applied_index", "raft_index", "raft_term", "revision", "version")  # fmt: skip
 
     def __init__(self, response: Any) -> None:
         self.version: str = response.version
+        self.cluster_id: int = response.header.cluster_id
         self.member_id: int = response.header.member_id
         self.revision: int = response.header.revision
         self.leader: int = response.leader

@@ -8,7 +8,8 @@ import asyncio
 import select
 import ssl
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from typing import Any
 
 from minik8s.componentbase.backoff import Backoff
@@ -33,6 +34,9 @@ _SETTINGS = {
     frames.MAX_HEADER_LIST_SIZE: MAX_LIST_SIZE,
 }
 _MAX_TIMEOUTS = 256
+
+#: Takes the path of a method and an encoded request, and returns the encoded response.
+UnaryCall = Callable[[str, bytes], Awaitable[bytes]]
 
 
 class ResponseHead:
@@ -386,7 +390,7 @@ class Channel:
     """A gRPC channel to ``HOST:PORT`` or ``unix:PATH`` that connects on the first call.
 
     ``context`` is called for each new connection and returns its ``SSLContext``. If it is None, the channel uses
-    plaintext.
+    plaintext. ``verify`` makes the first calls on each new connection, and rejects it by raising ``RpcError``.
     """
 
     def __init__(
@@ -397,7 +401,9 @@ class Channel:
         keepalive: float = 10.0,
         keepalive_timeout: float = 5.0,
         user_agent: str = "minik8s",
+        verify: Callable[[UnaryCall], Awaitable[None]] | None = None,
     ) -> None:
+        self._verify = verify
         self.address = address
         self._socket = address.removeprefix("unix:") if address.startswith("unix:") else ""
         self._host, self._port = ("", 0) if self._socket else _split(address)
@@ -516,7 +522,9 @@ class Channel:
             async with asyncio.timeout(_CONNECT_SECONDS):
                 connection = await self._open_connection(context)
                 await connection.ready
-        except (OSError, TimeoutError, ValueError) as error:
+                if self._verify is not None:
+                    await self._verify(partial(self._unary_on, connection))
+        except (OSError, TimeoutError, ValueError, RpcError) as error:
             if connection is not None:
                 connection.close()
             reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
@@ -528,6 +536,12 @@ class Channel:
             connection.close()
         self._connection = connection
         return connection
+
+    async def _unary_on(self, connection: ClientConnection, path: str, request: bytes) -> bytes:
+        await connection.free_stream()
+        answer: asyncio.Future[bytes] = connection.loop.create_future()
+        connection.open(self._header_block(path, (), None), answer, request)
+        return await answer
 
     async def _open_connection(self, context: ssl.SSLContext | None) -> ClientConnection:
         loop = asyncio.get_running_loop()

@@ -5,7 +5,7 @@ import contextlib
 import random
 import re
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from minik8s.etcd_raft import bulkio
@@ -88,6 +88,18 @@ class Cluster(Services):
         change = ConfChange(ConfChangeType.ADD_VOTER, request.ID)
         result = await self.node.propose_conf_change(change, ConfChangeContext(is_promote=True))
         return pb.MemberPromoteResponse(header=self._header(), members=result.value).SerializeToString()
+
+    async def admit(self, urls: Sequence[str], as_voter: bool) -> None:
+        """Add or promote a learner that ``--initial-cluster`` names, for ``--grow-cluster``. May be repeated."""
+        if sorted(urls) not in map(sorted, self.member.config.initial_cluster.values()):
+            raise errors.MEMBER_BAD_URLS
+        await self.node.linearizable()
+        membership = self.state.membership
+        ids = membership.by_peer_url(urls)
+        if not as_voter and not ids:
+            await self.add(pb.MemberAddRequest(peerURLs=urls, isLearner=True))
+        elif as_voter and ids and membership.members[ids[0]].isLearner:
+            await self.promote(pb.MemberPromoteRequest(ID=ids[0]))
 
     def _check_known(self, id: int) -> None:
         if id not in self.state.membership.members:

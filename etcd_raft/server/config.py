@@ -48,6 +48,7 @@ class ServerConfig:
     initial_corrupt_check: bool = False
     notes: list[str] = field(default_factory=list)  # notices about the flags, to be logged
     log_level: str = "info"
+    grow_cluster: bool = False
 
 
 def from_flags(argv: list[str]) -> ServerConfig:
@@ -107,6 +108,7 @@ def from_flags(argv: list[str]) -> ServerConfig:
         progress_notify_seconds=flags.experimental_watch_progress_notify_interval,
         strict_reconfig_check=flags.strict_reconfig_check,
         force_new_cluster=flags.force_new_cluster,
+        grow_cluster=flags.grow_cluster,
         log_level=flags.log_level,
         grpc_gateway=flags.enable_grpc_gateway,
         compaction_mode=flags.auto_compaction_mode,

@@ -203,6 +203,12 @@ def parser(others: Iterable[str] = ()) -> argparse.ArgumentParser:
     flag_parser.add_argument("--feature-gates", default="", help="only InitialCorruptCheck is supported")
     _add_boolean(flag_parser, "--strict-reconfig-check", default=True)
     _add_boolean(flag_parser, "--force-new-cluster", default=False)
+    _add_boolean(
+        flag_parser,
+        "--grow-cluster",
+        default=False,
+        help="without data, wait for the first member of --initial-cluster, and join its store if it has one",
+    )
     _add_boolean(flag_parser, "--enable-grpc-gateway", default=True, help="serve the JSON gateway on the client URLs")
     flag_parser.add_argument(
         "--log-level", default="info", choices=("debug", "info", "warn", "error", "panic", "fatal")

@@ -13,6 +13,7 @@ import json
 import logging
 import os
 import time
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,7 @@ from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.raft.core import Config
 from minik8s.etcd_raft.raft.messages import ConfState, HardState, Message, MessageType, Snapshot
 from minik8s.etcd_raft.raft.node import RawNode
+from minik8s.etcd_raft.server import _growth
 from minik8s.etcd_raft.server.apply import State
 from minik8s.etcd_raft.server.config import ConfigError, ServerConfig
 from minik8s.etcd_raft.server.membership import member_id
@@ -54,6 +56,8 @@ class Member:
         self.transport: Transport
         self.id = 0
         self.started = time.monotonic()
+        #: Adds a learner by its peer URLs, or promotes it. Set only with ``--grow-cluster``.
+        self.admit: Callable[[list[str], bool], Awaitable[None]] | None = None
         self._known_peers: dict[int, list[str]] = {}
         self._lock_fd = -1
         self._background: set[asyncio.Task[Any]] = set()
@@ -135,7 +139,8 @@ class Member:
         """Create the state and the WAL, either for a new cluster or to join an existing one."""
         config = self.config
         self._discard_unused_database()
-        if config.new_cluster:
+        has_joined = config.grow_cluster and await _growth.join_seed(config)
+        if config.new_cluster and not has_joined:
             self.id = member_id(config.initial_cluster[config.name], config.token)
             self._open_state()
             self.state.membership.bootstrap(config.initial_cluster, config.token)
@@ -308,6 +313,8 @@ class Member:
             return self.lease_times(body)
         if method == "promotable":
             return self.learner_progress(body)
+        if method in ("add-learner", "promote") and self.admit is not None:
+            return await self.admit(body, method == "promote")
         raise PeerError(f"unknown peer method {method!r} ({node.id:x})")
 
     # ---- leader-only queries
@@ -362,6 +369,8 @@ class Member:
         """Run the member until it is stopped. Raises ``Fatal``."""
         self._spawn(self._publish())
         self._spawn(self.transport.probe())
+        if self.config.grow_cluster and self.id not in self.node.raft.voters:
+            self._spawn(_growth.call_seed(self.config, "promote"))
         if len(self.node.raft.voters) > 1:
             self._spawn(self._first_election())
         try:
