@@ -21,6 +21,7 @@ class LocalVolumes:
 
     def __init__(self, root: Path) -> None:
         self._root = root / "local-volumes"
+        self._tombstones = root / "deleted-volumes"
 
     def path(self, name: str) -> Path:
         if names.dns1123_subdomain(name):
@@ -38,10 +39,21 @@ class LocalVolumes:
                 raise NotAVolume(f"{path} is not a directory") from None
         else:
             path.chmod(0o777)
+        (self._tombstones / name).unlink(missing_ok=True)
         return path
+
+    def was_deleted(self, name: str) -> bool:
+        """Return whether the provisioner had this volume removed, which tells it from one whose data was lost."""
+        return (self._tombstones / name).exists()
 
     async def remove(self, name: str) -> None:
         """Remove a volume's directory and contents without following symlinks. Idempotent. Raises OSError."""
         path = self.path(name)
-        if os.path.lexists(path):
+        if not os.path.lexists(path):
+            return
+        if path.is_symlink():
+            path.unlink()
+        else:
             await asyncio.to_thread(trees.remove, path)
+        self._tombstones.mkdir(mode=0o750, exist_ok=True)
+        (self._tombstones / name).touch()

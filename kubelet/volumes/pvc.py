@@ -3,7 +3,6 @@
 Inline CSI and NFS volumes, which have no claim, are mounted here too.
 """
 
-import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -118,17 +117,24 @@ class ClaimVolumes:
         return Source(path, readonly or self.host.readonly(node_path))
 
     def _local_directory(self, pod: Object, name: str) -> Path:
-        """Return the directory of a provisioned volume, and create it if it is gone, as after a restore of the objects.
+        """Return the directory of a provisioned volume. Raises VolumeError if its data is missing.
 
         It is found by name. The path in the PersistentVolume may be that of the cluster from which this one was copied.
+        A volume that was deleted with its claim, and that a snapshot of the objects has brought back, starts empty.
         """
         local = LocalVolumes(self._layout.root)
         path = local.path(name)
-        if not os.path.lexists(path):
-            local.make(name)
-            if self._record_event:
-                message = f"the directory of volume {name} was gone, so the volume starts empty: {path}"
-                self._record_event(pod, "Warning", "VolumeRecreated", message)
+        if path.exists():
+            return path
+        if not local.was_deleted(name):
+            raise VolumeError(
+                f'path "{path}" does not exist: mount the disk that holds the volume, restore a backup, '
+                "or create that directory with mode 777 to start empty"
+            )
+        local.make(name)
+        if self._record_event:
+            message = f"the directory of volume {name} was gone, so the volume starts empty: {path}"
+            self._record_event(pod, "Warning", "VolumeRecreated", message)
         return path
 
     async def _set_up_nfs(self, pod: Object, name: str, source: Object, options: Sequence[str] = ()) -> Source:

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.volumes.local import LocalVolumes
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from tests.controllers.persistentvolumes.making import claim, link, volume
 from tests.kubelet.volumes.test_manager import Harness, mounting_pod
@@ -123,8 +124,17 @@ async def test_provisioned_volume_is_this_nodes_whatever_path_it_names(harness: 
     assert harness.volumes.mounts(of, of["spec"]["containers"][0], {})[0].host_path == str(own)
 
 
-async def test_provisioned_volume_whose_directory_is_gone_starts_empty(harness: Harness) -> None:
+async def test_provisioned_volume_starts_empty_only_if_the_provisioner_deleted_it(harness: Harness) -> None:
     harness.layout.make()
-    own = harness.layout.root / "local-volumes/pv"
-    await harness.volumes.set_up(provisioned(harness, own))
+    local = LocalVolumes(harness.layout.root)
+    own = local.make("pv")
+    await local.remove("pv")
+    pod = provisioned(harness, own)
+    await harness.volumes.set_up(pod)
     assert own.stat().st_mode & 0o777 == 0o777
+
+    own.rmdir()
+    pod["metadata"]["uid"] = "another"
+    with pytest.raises(VolumeFailure, match="does not exist: mount the disk"):
+        await harness.volumes.set_up(pod)
+    assert not own.exists()
