@@ -1,6 +1,7 @@
 """Stops the node's containers gracefully for ``mk8s down``, which connects to ``shutdown.sock`` in the root directory.
 
-Unlike a shutdown of the machine, this fails no pod: all of them start again with the next kubelet.
+Unlike a shutdown of the machine, pods start again with the next kubelet. Those whose ``restartPolicy`` is ``Never``
+cannot, and get the DisruptionTarget condition.
 
 The socket speaks JSON lines. The request is ``{"grace": SECONDS}``. Each reply has the names of the pods that are
 still ``running`` and of those that had to be ``killed``; the last has none running. The client then keeps the
@@ -34,6 +35,7 @@ _KILLED = 128 + signal.SIGKILL
 _MIN_CRITICAL_SECONDS = 2.0
 _STATUS_FLUSH_SECONDS = 2.0
 _POLL_SECONDS = 0.02
+_DISRUPTED = "Pod was terminated because the cluster was stopped."
 
 
 class ShutdownServer:
@@ -124,6 +126,8 @@ class ShutdownServer:
         pod = worker.pod if worker else None
         observed = self._cache.pod(uid)
         grace = seconds if pod is None else min(seconds, spec.termination_grace(pod))
+        if pod and pod["spec"].get("restartPolicy") == "Never":
+            self._status_manager.set_disruption_condition(pod, _DISRUPTED)
         try:
             await self._stopper.stop_all(pod, observed, grace)
             stopped = (self._cache.container(container.id) for container in observed.running)

@@ -5,6 +5,7 @@ import asyncio
 import orjson
 import pytest
 
+from minik8s.apimachinery import meta
 from minik8s.cluster.state.home import short_path
 from minik8s.kubelet.cri.api import ContainerState
 from tests.kubelet.conftest import Node, state
@@ -25,10 +26,11 @@ async def test_pods_stop_without_failing_and_start_with_the_next_kubelet(node: N
     await node.create("db")
     await node.create("driver", priorityClassName="system-node-critical")
     await node.create("job", restartPolicy="OnFailure")
-    for name in ("db", "driver", "job"):
+    await node.create("once", restartPolicy="Never")
+    for name in ("db", "driver", "job", "once"):
         await node.running(name)
     replies, writer = await stop_pods(node)
-    assert len(replies[0]["running"]) == 3
+    assert len(replies[0]["running"]) == 4
     assert replies[-2]["running"] == [f"{node.namespace}/driver"]
     late = await node.create("late")
     await node.until("the late pod is seen", lambda: kubelet.workers.get(late["metadata"]["uid"]))
@@ -44,3 +46,5 @@ async def test_pods_stop_without_failing_and_start_with_the_next_kubelet(node: N
     for name in ("db", "driver", "job", "late"):
         await node.pod(name, "runs again", lambda pod: "running" in state(pod))
     await node.until("all run", lambda: len(node.kubelet.cache.running()) == 4)
+    once = await node.pod("once", "has failed", lambda pod: pod["status"]["phase"] == "Failed")
+    assert meta.condition_is_true(once, "DisruptionTarget")
