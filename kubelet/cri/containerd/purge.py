@@ -18,7 +18,7 @@ from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.cri.shim.processes import kill_listed, lines
 
-_SECONDS = 5.0
+_SECONDS = 30.0
 
 
 def shims(places: ContainerdPaths) -> set[int]:

@@ -23,6 +23,10 @@ logger = logging.getLogger(__name__)
 
 _LEAF = "daemons"  # for the cluster's own processes, beside mk8s/
 _MOVE_ATTEMPTS = 20
+#: By cgroup version, the CPU shares of all pods together for each CPU. On v2 that is upstream's value. On v1 the pods
+#: may compete with every single process of the machine, each of which has 1024.
+_ROOT_SHARES = {1: 4096, 2: 1024}
+_DEFAULT_CPU_WEIGHT = 100
 _DEFAULT_CPU_PERIOD = 100_000  # microseconds
 _LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits", "pids": "process limits"}
 
@@ -205,9 +209,24 @@ class Cgroups:
             pids_limit=config.pids_limit,
         )
         self.create(path, resources)
+        self._weigh_root()
         if self.hierarchies.version == 2 and config.memory_limit_in_bytes:
             with suppress(FileNotFoundError):  # no memory controller
                 _write(f"{self.directories(path)[0]}/memory.oom.group", "0")  # an OOM kill ends one container, not all
+
+    def _weigh_root(self) -> None:
+        """Give the cgroup above all nodes a CPU weight that grows with the machine, so that pods do not starve."""
+        if not self.available or "cpu" in self.hierarchies.missing():
+            return
+        top = Path(self.root).parts[0]
+        shares = _ROOT_SHARES[self.hierarchies.version] * (os.cpu_count() or 1)
+        try:
+            if self.hierarchies.version == 1:
+                _write(f"{self.hierarchies.mounts['cpu']}/{top}/cpu.shares", str(shares))
+            elif cpu_weight(shares) > _DEFAULT_CPU_WEIGHT:
+                _write(f"{self.hierarchies.mounts['']}/{top}/cpu.weight", str(cpu_weight(shares)))
+        except OSError as error:
+            logger.warning("cannot set the CPU weight of the cgroup %s: %s", top, error.strerror)
 
     def group_oom_kills(self, path: str) -> None:
         """On cgroup v2, make an OOM kill terminate all processes of the cgroup ``path`` (``memory.oom.group``), whether

@@ -17,10 +17,11 @@ import orjson
 from minik8s.kubelet import trees
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import MARK, cgroup_key, default_store, state_directory
-from minik8s.kubelet.cri.shim.processes import kill_process, start_time
+from minik8s.kubelet.cri.shim.processes import kill_listed, start_time
 from minik8s.kubelet.network.cni import attachment
 
-_SECONDS = 5.0
+#: How long to wait while none of the killed processes exits.
+_SECONDS = 30.0
 _REMOVE_ATTEMPTS = 20
 
 
@@ -72,21 +73,15 @@ def recorded_processes(state_dir: str) -> list[int]:
 
 
 def _kill_processes(state_dir: str) -> list[str]:
-    deadline = time.monotonic() + _SECONDS
-    while pids := {*marked_processes(state_dir), *recorded_processes(state_dir)}:
-        if time.monotonic() >= deadline:
-            return [f"processes {sorted(pids)} are still running after {signal.SIGKILL.name}"]
-        for pid in pids:
-            kill_process(pid)
-        time.sleep(0.01)
-    return []
+    survivors = kill_listed(lambda: {*marked_processes(state_dir), *recorded_processes(state_dir)}, _SECONDS)
+    return [f"processes {sorted(survivors)} are still running after {signal.SIGKILL.name}"] if survivors else []
 
 
 def _remove_cgroups(root_dir: str) -> list[str]:
     cgroups = Cgroups(detect(), cgroup_key(root_dir))
     if not cgroups.available:
         return []
-    cgroups.kill()
+    cgroups.kill(seconds=_SECONDS)
     for _attempt in range(_REMOVE_ATTEMPTS):
         try:
             cgroups.remove()

@@ -48,12 +48,19 @@ def kill_process(pid: int, started: int | None = None) -> None:
 
 
 def kill_listed(listed: Callable[[], set[int]], seconds: float) -> set[int]:
-    """SIGKILL the pids that ``listed`` returns until there are none; return the survivors after ``seconds``.
+    """SIGKILL the pids that ``listed`` returns until there are none.
 
+    Return the survivors once their number has not fallen for ``seconds``: a busy machine ends them slowly.
     To guard against pid reuse, each is opened as a pidfd and listed again before it is killed.
     """
-    deadline = time.monotonic() + seconds
-    while (pids := listed()) and time.monotonic() < deadline:
+    deadline = 0.0
+    fewest = None
+    while pids := listed():
+        if fewest is None or len(pids) < fewest:
+            fewest = len(pids)
+            deadline = time.monotonic() + seconds
+        elif time.monotonic() >= deadline:
+            break
         for chunk in _chunks(sorted(pids)):
             _kill_if_still_listed(chunk, listed)
         time.sleep(0.002)

@@ -1,13 +1,15 @@
 """The cgroups of nodes that share a machine."""
 
+import itertools
 import os
 from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import LinuxResources
+from minik8s.kubelet.cri.api import LinuxResources, PodSandboxConfig, PodSandboxMetadata
 from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
+from minik8s.kubelet.cri.shim import processes
 
 
 def test_cgroup_creation_survives_concurrent_removal_of_the_shared_root(
@@ -45,3 +47,21 @@ def test_delegated_cgroup_moves_processes_to_a_leaf_and_enables_available_contro
     ]
     assert ("mk8s/n/pod/cpu.weight", "32") in written
     assert (("mk8s/n/pod/memory.max", "9") in written) == ("memory" in controllers)
+
+
+@pytest.mark.parametrize(("version", "file", "value"), [(1, "cpu.shares", "32768"), (2, "cpu.weight", "313")])
+def test_the_weight_of_all_pods_grows_with_the_cpus(tmp_path, monkeypatch, version, file, value):
+    (tmp_path / "cgroup.controllers").write_text("cpu")
+    written = {}
+    monkeypatch.setattr(cgroups, "_write", written.__setitem__)
+    monkeypatch.setattr(os, "cpu_count", lambda: 8)
+    node = Cgroups(Hierarchies(version, {"cpu" if version == 1 else "": str(tmp_path)}), "n")
+    node.create_for_pod("pod", PodSandboxConfig(PodSandboxMetadata("pod", "uid", "default")))
+    assert written[f"{tmp_path}/mk8s/{file}"] == value
+
+
+@pytest.mark.parametrize(("exits_per_poll", "survivors"), [(1, 0), (0, 20)])
+def test_kill_waits_for_as_long_as_processes_exit(monkeypatch, exits_per_poll, survivors):
+    polls = itertools.count()
+    monkeypatch.setattr(processes, "_kill_if_still_listed", lambda pids, listed: None)
+    assert len(processes.kill_listed(lambda: set(range(next(polls) * exits_per_poll, 20)), 0)) == survivors
