@@ -31,7 +31,6 @@ class ClusterEvent(IntFlag):
     POD_OTHER = auto()
 
     FREED = POD_SCALED_DOWN | POD_DELETE
-    ANY = 2 * POD_OTHER - 1
 
     @property
     def label(self) -> str:

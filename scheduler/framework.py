@@ -77,7 +77,7 @@ class Plugin:
     name: str
     local: bool = False
     weight: int = 1
-    events: ClusterEvent = ClusterEvent.ANY
+    events: ClusterEvent = ~ClusterEvent(0)  # all of them
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()

@@ -153,7 +153,7 @@ class SchedulingQueue:
         if self._pods.get(pod.info.uid) is not pod:
             return  # deleted meanwhile
         pod.rejected_by = plugins
-        for events in [self._plugins[name].events for name in plugins] or [ClusterEvent.ANY]:
+        for events in [self._plugins[name].events for name in plugins] or list(ClusterEvent):
             self._awaited_events |= events
         pod.timestamp = self._clock()
         self._move_to(pod, UNSCHEDULABLE)
