@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 
@@ -17,21 +17,21 @@ _COST = re.compile(r"-\d{1,10}|0|[1-9]\d{0,9}", re.ASCII)
 _PHASES = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 
-def is_terminal(pod: Object) -> bool:
+def is_terminal(pod: v1.Pod) -> bool:
     """Return whether the pod's phase is Succeeded or Failed."""
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
-def is_active(pod: Object) -> bool:
+def is_active(pod: v1.Pod) -> bool:
     """Return whether the pod counts as a replica: it is neither terminal nor being deleted."""
     return not is_terminal(pod) and not meta.is_deleting(pod)
 
 
-def is_ready(pod: Object) -> bool:
+def is_ready(pod: v1.Pod) -> bool:
     return meta.condition_is_true(pod, "Ready")
 
 
-def ready_since(pod: Object) -> float:
+def ready_since(pod: v1.Pod) -> float:
     """Return when the pod became ready, in seconds since the epoch, or 0 if it is not ready."""
     condition = meta.get_condition(pod, "Ready")
     if condition is None or condition.get("status") != "True":
@@ -40,7 +40,7 @@ def ready_since(pod: Object) -> float:
     return meta.parse_time(since) if since else 0.0
 
 
-def is_available(pod: Object, min_ready_seconds: int, now: float) -> bool:
+def is_available(pod: v1.Pod, min_ready_seconds: int, now: float) -> bool:
     """Return whether the pod has been ready for at least ``min_ready_seconds``."""
     if not is_ready(pod):
         return False
@@ -48,23 +48,23 @@ def is_available(pod: Object, min_ready_seconds: int, now: float) -> bool:
     return min_ready_seconds == 0 or (since > 0 and since + min_ready_seconds <= now)
 
 
-def node_name(pod: Object) -> str:
+def node_name(pod: v1.Pod) -> str:
     return (pod.get("spec") or {}).get("nodeName") or ""
 
 
-def max_restarts(pod: Object) -> int:
+def max_restarts(pod: v1.Pod) -> int:
     status = pod.get("status") or {}
     return max((c.get("restartCount") or 0 for c in status.get("containerStatuses") or ()), default=0)
 
 
-def deletion_cost(pod: Object) -> int:
+def deletion_cost(pod: v1.Pod) -> int:
     """Return the pod-deletion-cost annotation, or 0 unless it is a plain 32-bit integer, as upstream."""
     text = meta.annotations(pod).get(DELETION_COST, "")
     cost = int(text) if _COST.fullmatch(text) else 0
     return cost if -(2**31) <= cost < 2**31 else 0
 
 
-def disrupted(pod: Object, reason: str, message: str, now: float) -> Object:
+def disrupted(pod: v1.Pod, reason: str, message: str, now: float) -> Object:
     """Return the pod's status with a DisruptionTarget condition added."""
     status = {**(pod.get("status") or {})}
     status["conditions"] = list(status.get("conditions") or ())
@@ -75,7 +75,7 @@ def disrupted(pod: Object, reason: str, message: str, now: float) -> Object:
     return status
 
 
-def from_template(template: Object, owner: Object) -> Object:
+def from_template(template: ReadOnlyObject, owner: ReadOnlyObject) -> Object:
     """Build a pod from ``template``, with a ``generateName`` and a controller reference to ``owner``."""
     template_metadata = template.get("metadata") or {}
     metadata: Object = {
@@ -133,18 +133,18 @@ class _Ranked(NamedTuple):
     created: float
 
 
-def _rank(pod: Object, pods_per_node: Counter[str]) -> tuple[int, ...]:
+def _rank(pod: v1.Pod, pods_per_node: Counter[str]) -> tuple[int, ...]:
     node = node_name(pod)
     phase = _PHASES.get((pod.get("status") or {}).get("phase") or "Pending", 0)
     return (1 if node else 0, phase, int(is_ready(pod)), deletion_cost(pod), -pods_per_node[node])
 
 
-def _created(pod: Object) -> float:
+def _created(pod: v1.Pod) -> float:
     created = pod["metadata"].get("creationTimestamp")
     return meta.parse_time(created) if created else 0.0
 
 
-def _younger_first(time_a: float, time_b: float, pod_a: Object, pod_b: Object, now: float) -> int:
+def _younger_first(time_a: float, time_b: float, pod_a: v1.Pod, pod_b: v1.Pod, now: float) -> int:
     """Compare two pods by a timestamp on a log scale. A missing time sorts first, and ties are broken by uid."""
     if time_a == time_b:
         return 0

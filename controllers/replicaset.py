@@ -7,7 +7,7 @@ writes have been observed (:mod:`controllers.expectations`). Upstream: ``pkg/con
 from collections.abc import Sequence
 from typing import ClassVar
 
-from minik8s.apimachinery import meta, selectors
+from minik8s.apimachinery import meta, selectors, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector
 from minik8s.controllers import controller_ref
@@ -25,17 +25,17 @@ from minik8s.kubeclient.informer import key_of
 BURST = 500
 
 
-def wanted_replicas(owner: Object) -> int:
+def wanted_replicas(owner: v1.ReplicaSet) -> int:
     replicas = owner["spec"].get("replicas")
     return 1 if replicas is None else replicas
 
 
-def surplus(owner: Object, active: int) -> int:
+def surplus(owner: v1.ReplicaSet, active: int) -> int:
     """Return the number of excess pods (negative if pods are missing), capped at ``BURST``."""
     return max(-BURST, min(BURST, active - wanted_replicas(owner)))
 
 
-def status(owner: Object, active: Sequence[Pod], failure: tuple[str, str] | None, now: float) -> Object:
+def status(owner: v1.ReplicaSet, active: Sequence[Pod], failure: tuple[str, str] | None, now: float) -> Object:
     """Compute the ReplicaSet's status. ``failure`` is the reason and message of a failed pod creation or deletion."""
     template_labels = ((owner["spec"].get("template") or {}).get("metadata") or {}).get("labels") or {}
     min_ready = owner["spec"].get("minReadySeconds") or 0
@@ -69,7 +69,7 @@ def status(owner: Object, active: Sequence[Pod], failure: tuple[str, str] | None
     return new_status
 
 
-def next_available(owner: Object, active: Sequence[Pod], now: float) -> float | None:
+def next_available(owner: v1.ReplicaSet, active: Sequence[Pod], now: float) -> float | None:
     """Return the seconds until the next ready pod passes ``minReadySeconds``, or None if none is waiting."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     if not min_ready:

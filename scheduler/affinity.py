@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 
 import orjson
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.selectors import Selector, from_label_selector
 
 NamespaceLabels = Mapping[str, Mapping[str, str]]
@@ -72,11 +72,11 @@ def _term(owner: Labelled, term: Object) -> PodAffinityTerm:
     )
 
 
-def affinity_terms(owner: Labelled, affinity: Object | None) -> list[PodAffinityTerm]:
+def affinity_terms(owner: Labelled, affinity: ReadOnlyObject | None) -> list[PodAffinityTerm]:
     terms = (affinity or {}).get("requiredDuringSchedulingIgnoredDuringExecution") or ()
     return [_term(owner, term) for term in terms]
 
 
-def weighted_terms(owner: Labelled, affinity: Object | None) -> list[WeightedTerm]:
+def weighted_terms(owner: Labelled, affinity: ReadOnlyObject | None) -> list[WeightedTerm]:
     terms = (affinity or {}).get("preferredDuringSchedulingIgnoredDuringExecution") or ()
     return [WeightedTerm(term["weight"], _term(owner, term["podAffinityTerm"])) for term in terms]

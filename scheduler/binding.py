@@ -4,7 +4,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Protocol
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
@@ -107,7 +107,7 @@ async def write_best_effort(write: Callable[..., Awaitable[None]], pod: PodInfo,
         log.info("status of %s not written: %s", pod.key, str(error) or type(error).__name__)
 
 
-def _changed_condition(pod: Object, type_: str, value: str, reason: str, message: str) -> Object | None:
+def _changed_condition(pod: v1.Pod, type_: str, value: str, reason: str, message: str) -> Object | None:
     """Return the condition to write, or None when the pod already has exactly this one."""
     current = meta.get_condition(pod, type_) or {}
     wanted: Object = {"type": type_, "status": value, "reason": reason, "message": message}

@@ -7,7 +7,7 @@ the API server confirms the binding. The watch event confirms the assumption; a 
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView
 from minik8s.scheduler.node import NodeInfo
@@ -109,7 +109,7 @@ class Cache:
 
     # --- nodes
 
-    def set_node(self, node: Object) -> tuple[NodeInfo, ClusterEvent]:
+    def set_node(self, node: v1.Node) -> tuple[NodeInfo, ClusterEvent]:
         """Add or update a Node. Return its NodeInfo, and the flags for what changed (none for a heartbeat)."""
         name = node["metadata"]["name"]
         info = self._ensure_node_info(name)

@@ -4,6 +4,7 @@ import logging
 from collections.abc import Container, Sequence
 from typing import Any
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Informer, InformerFactory
 from minik8s.scheduler.cache import Cache
@@ -51,11 +52,11 @@ class EventHandlers:
 
     # --- nodes and namespaces
 
-    def node_changed(self, node: Object) -> None:
+    def node_changed(self, node: v1.Node) -> None:
         info, change = self._cache.set_node(node)
         self._queue.move(change or ClusterEvent.NODE_OTHER, None, info)
 
-    def node_deleted(self, node: Object) -> None:
+    def node_deleted(self, node: v1.Node) -> None:
         self._cache.remove_node(node["metadata"]["name"])
         self._queue.move(ClusterEvent.NODE_DELETE)
 
@@ -72,7 +73,7 @@ class EventHandlers:
 
     # --- pods
 
-    def pod_added(self, pod: Object) -> None:
+    def pod_added(self, pod: v1.Pod) -> None:
         info = PodInfo(pod)
         if info.node_name:
             self._add_bound_pod(info)
@@ -90,7 +91,7 @@ class EventHandlers:
         else:
             self._update_bound_pod(info)
 
-    def pod_deleted(self, pod: Object) -> None:
+    def pod_deleted(self, pod: v1.Pod) -> None:
         uid = pod["metadata"]["uid"]
         self._forget(uid)
         self._queue.delete(uid)
@@ -147,6 +148,6 @@ class EventHandlers:
         self._queue.move(event or ClusterEvent.POD_OTHER, previous, info)
 
 
-def _claim_statuses(pod: Object) -> Any:
+def _claim_statuses(pod: v1.Pod) -> Any:
     """Return the pod's ``status.resourceClaimStatuses``."""
     return (pod.get("status") or {}).get("resourceClaimStatuses")

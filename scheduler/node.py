@@ -2,8 +2,8 @@
 
 import itertools
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.hostports import HostPort
-from minik8s.apimachinery.meta import Object
 from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.resources import Allocatable
@@ -58,7 +58,7 @@ class NodeInfo:
         self.extended: dict[str, int] = {}
         self.set_node(None)
 
-    def set_node(self, node: Object | None) -> None:
+    def set_node(self, node: v1.Node | None) -> None:
         self.node = node
         self.allocatable = Allocatable(node)
         metadata = node["metadata"] if node else {}
@@ -131,7 +131,7 @@ class NodeInfo:
         return clone
 
 
-def node_images(node: Object | None) -> dict[str, int]:
+def node_images(node: v1.Node | None) -> dict[str, int]:
     """Return the size in bytes of each container image in the Node's status, keyed by each of the image's names."""
     images = ((node or {}).get("status") or {}).get("images") or ()
     return {name: image.get("sizeBytes") or 0 for image in images for name in image.get("names") or ()}

@@ -4,7 +4,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.hostports import HostPort
 from minik8s.apimachinery.meta import Object
 from minik8s.scheduler.affinity import PodAffinityTerm, WeightedTerm, affinity_terms, weighted_terms
@@ -47,7 +47,7 @@ class PodInfo:
         "uid",
     )
 
-    def __init__(self, pod: Object) -> None:
+    def __init__(self, pod: v1.Pod) -> None:
         metadata = pod["metadata"]
         spec = pod["spec"]
         self.pod = pod
@@ -89,8 +89,8 @@ class PodInfo:
             spec = self.spec
             fields: list[Any] = [spec.get(field) for field in _SHAPE_FIELDS]
             fields.append((spec.get("affinity") or {}).get("nodeAffinity"))
-            for kind in ("containers", "initContainers"):
-                fields.append([[c.get(field) for field in _CONTAINER_FIELDS] for c in spec.get(kind) or ()])
+            for containers in (spec.get("containers"), spec.get("initContainers")):
+                fields.append([[c.get(field) for field in _CONTAINER_FIELDS] for c in containers or ()])
             self._shape = orjson.dumps(fields, option=orjson.OPT_SORT_KEYS)
         return self._shape
 
@@ -98,7 +98,7 @@ class PodInfo:
     def has_affinity(self) -> bool:
         """Whether the pod has any pod affinity or anti-affinity, required or preferred."""
         affinity = self.spec.get("affinity")
-        return bool(affinity) and bool(affinity.get("podAffinity") or affinity.get("podAntiAffinity"))
+        return affinity is not None and bool(affinity.get("podAffinity") or affinity.get("podAntiAffinity"))
 
     def _parse_terms(self) -> _Terms:
         if self._terms is None:
@@ -161,7 +161,7 @@ class PodInfo:
         return clone
 
 
-def host_ports(spec: Object) -> tuple[HostPort, ...]:
+def host_ports(spec: v1.PodSpec) -> tuple[HostPort, ...]:
     """Return the host ports used by the pod's regular and sidecar containers."""
     ports = []
     sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]

@@ -3,9 +3,9 @@
 from dataclasses import dataclass, field
 from datetime import datetime, tzinfo
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.cron import Schedule, load_zone
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.controllers.job.plan import end_of
 
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
@@ -30,19 +30,19 @@ class Plan:
     wait: float | None = None
 
 
-def zone_of(cronjob: Object) -> tzinfo:
+def zone_of(cronjob: v1.CronJob) -> tzinfo:
     """Return the CronJob's time zone. Raises ScheduleError if it is unknown."""
     return load_zone(cronjob["spec"].get("timeZone") or "")
 
 
-def reconcile(cronjob: Object, jobs: list[Object], schedule: Schedule, now: float) -> Plan:
+def reconcile(cronjob: v1.CronJob, jobs: list[Object], schedule: Schedule, now: float) -> Plan:
     """Plan one sync of a CronJob. Only Jobs in ``status.active`` count as running; those absent from ``jobs`` are
     reported missing.
     """
     spec = cronjob["spec"]
     old_status = cronjob.get("status") or {}
     plan = Plan(status={k: old_status[k] for k in ("lastScheduleTime", "lastSuccessfulTime") if old_status.get(k)})
-    active = {reference.get("uid"): reference for reference in old_status.get("active") or ()}
+    active = {reference.get("uid", ""): reference for reference in old_status.get("active") or ()}
     unfinished = [job for job in jobs if end_of(job) is None]
     running = [job for job in unfinished if meta.uid(job) in active]
     # Jobs that have disappeared or finished since the last sync.
@@ -69,7 +69,7 @@ def _report_unexpected_jobs(plan: Plan, unlisted: list[Object]) -> None:
             plan.events.append(("Warning", "UnexpectedJob", message))
 
 
-def _record_finished_jobs(plan: Plan, old_status: Object, jobs: list[Object]) -> None:
+def _record_finished_jobs(plan: Plan, old_status: ReadOnlyObject, jobs: list[Object]) -> None:
     """Add an event for each Job that has just finished, and advance ``lastSuccessfulTime``."""
     was_active = {reference.get("uid") for reference in old_status.get("active") or ()}
     for job in jobs:
@@ -84,7 +84,7 @@ def _record_finished_jobs(plan: Plan, old_status: Object, jobs: list[Object]) ->
             plan.status["lastSuccessfulTime"] = finished
 
 
-def _clean_up_finished_jobs(plan: Plan, spec: Object, jobs: list[Object]) -> None:
+def _clean_up_finished_jobs(plan: Plan, spec: ReadOnlyObject, jobs: list[Object]) -> None:
     """Plan the deletion of the oldest finished Jobs beyond the history limits."""
     for type_, limit_field, default in (
         ("Complete", "successfulJobsHistoryLimit", 3),
@@ -97,7 +97,7 @@ def _clean_up_finished_jobs(plan: Plan, spec: Object, jobs: list[Object]) -> Non
         plan.delete += ended[: max(0, len(ended) - limit)]
 
 
-def _schedule(plan: Plan, cronjob: Object, running: list[Object], schedule: Schedule, now: float) -> None:
+def _schedule(plan: Plan, cronjob: v1.CronJob, running: list[Object], schedule: Schedule, now: float) -> None:
     """Plan the next wake-up, and the Job that is due if the concurrency policy allows it."""
     spec = cronjob["spec"]
     old_status = cronjob.get("status") or {}
@@ -141,7 +141,7 @@ def _missed_many(schedule: Schedule, earliest: float, now: float) -> bool:
     return missed > _TOO_MANY_MISSED
 
 
-def make_job(cronjob: Object, due: float) -> Object:
+def make_job(cronjob: v1.CronJob, due: float) -> Object:
     """Build the Job for a scheduled time. Its name is derived from that time, so it cannot be created twice."""
     template = cronjob["spec"]["jobTemplate"]
     source = template.get("metadata") or {}

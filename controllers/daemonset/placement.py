@@ -1,8 +1,9 @@
 """Decides on which Nodes a DaemonSet's pods run, and builds pods pinned to a Node."""
 
 import copy
+from typing import Any
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.nodeaffinity import matches
 from minik8s.apimachinery.tolerations import matching
@@ -18,7 +19,7 @@ _TOLERATED = (
 )
 
 
-def tolerations(pod_spec: Object) -> list[Object]:
+def tolerations(pod_spec: v1.PodSpec) -> list[Any]:
     """Return the template's tolerations plus the default ones that keep daemons on unhealthy Nodes."""
     combined = list(pod_spec.get("tolerations") or ())
     defaults = list(_TOLERATED)
@@ -31,7 +32,7 @@ def tolerations(pod_spec: Object) -> list[Object]:
     return combined
 
 
-def should_run(owner: Object, node: Object) -> tuple[bool, bool]:
+def should_run(owner: v1.DaemonSet, node: v1.Node) -> tuple[bool, bool]:
     """Return whether a daemon pod should be started on the node, and whether a running one may stay."""
     spec = owner["spec"]["template"]["spec"]
     if spec.get("nodeName") and spec["nodeName"] != meta.name(node):
@@ -46,7 +47,7 @@ def should_run(owner: Object, node: Object) -> tuple[bool, bool]:
     return not any(taint["effect"] == "NoSchedule" for taint in untolerated), True
 
 
-def target_of(pod: Object) -> str:
+def target_of(pod: v1.Pod) -> str:
     """Return the pod's Node or, for an unscheduled pod, the Node named in its affinity."""
     if name := pod["spec"].get("nodeName"):
         return str(name)
@@ -59,7 +60,7 @@ def target_of(pod: Object) -> str:
     return ""
 
 
-def make_pod(owner: Object, revision: Object, node: str) -> Object:
+def make_pod(owner: v1.DaemonSet, revision: Object, node: str) -> Object:
     """Build a daemon pod with a node affinity that lets the scheduler bind it only to ``node``."""
     template = template_of(revision)
     template_metadata = template.get("metadata") or {}

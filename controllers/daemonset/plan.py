@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.daemonset.placement import should_run, target_of
@@ -33,7 +33,7 @@ class _NodeState:
     there, ``stay`` whether a running one may remain.
     """
 
-    node: Object
+    node: v1.Node
     start: bool
     stay: bool
     pods: list[Object] = field(default_factory=list)
@@ -43,7 +43,9 @@ class _NodeState:
         return [pod for pod in self.pods if not meta.is_deleting(pod)]
 
 
-def reconcile(owner: Object, nodes: list[Object], daemon_pods: list[Object], current_hash: str, now: float) -> Plan:
+def reconcile(
+    owner: v1.DaemonSet, nodes: list[Object], daemon_pods: list[Object], current_hash: str, now: float
+) -> Plan:
     """Return the pod creations, pod deletions and status for one sync of the DaemonSet ``owner``.
 
     ``daemon_pods`` are its pods, and ``current_hash`` is the revision hash of its current template.
@@ -71,12 +73,12 @@ def reconcile(owner: Object, nodes: list[Object], daemon_pods: list[Object], cur
     return plan
 
 
-def _seniority(pod: Object) -> tuple[bool, str]:
+def _seniority(pod: v1.Pod) -> tuple[bool, str]:
     """Return a sort key that puts scheduled pods first, then the oldest. Pods of the same second keep their order."""
     return not pods.node_name(pod), pod["metadata"].get("creationTimestamp") or ""
 
 
-def _surges(owner: Object) -> bool:
+def _surges(owner: v1.DaemonSet) -> bool:
     strategy = owner["spec"].get("updateStrategy") or {}
     rolling = strategy.get("rollingUpdate") or {}
     return strategy.get("type") != "OnDelete" and rolling.get("maxSurge") not in (None, 0, "0%")
@@ -110,11 +112,11 @@ def _sync_node(plan: Plan, name: str, state: _NodeState, surge_hash: str | None)
         plan.delete += [p for p in running if not _is_current(p, surge_hash)][1:]
 
 
-def _is_current(pod: Object, current_hash: str) -> bool:
+def _is_current(pod: v1.Pod, current_hash: str) -> bool:
     return meta.labels(pod).get(POD_LABEL) == current_hash
 
 
-def _rolling_update(plan: Plan, owner: Object, states: list[_NodeState], current_hash: str, now: float) -> None:
+def _rolling_update(plan: Plan, owner: v1.DaemonSet, states: list[_NodeState], current_hash: str, now: float) -> None:
     """Plan a rolling update: delete old pods within ``maxUnavailable``, already unavailable ones first.
 
     That includes the pods that stay on a Node with a NoSchedule taint, although nothing replaces them.
@@ -187,7 +189,7 @@ def _surge_update(
     plan.delete += misscheduled[: max(0, excess_available)]
 
 
-def _status(owner: Object, states: list[_NodeState], current_hash: str, now: float) -> Object:
+def _status(owner: v1.DaemonSet, states: list[_NodeState], current_hash: str, now: float) -> Object:
     """Compute the DaemonSet's status. Of several pods on a Node, only the oldest counts."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     desired = 0

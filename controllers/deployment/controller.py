@@ -115,7 +115,7 @@ class DeploymentController(BaseController):
             await self._delete_replica_set(rs)
         # The status subresource takes annotations along with the status, as upstream's does: one write for both.
         if plan.deployment is not deployment:
-            await self.api.update_status(plan.deployment)
+            await self.api.update_status(dict(plan.deployment))
 
     def _record_event(self, deployment: Object, plan: Plan, name: str) -> None:
         if name in plan.events:

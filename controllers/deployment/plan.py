@@ -9,7 +9,7 @@ the resulting watch events trigger the next step.
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment import revision, status, strategy, template
 from minik8s.controllers.deployment.strategy import replicas_of
@@ -27,7 +27,7 @@ class Plan:
     - ``recheck_after``: seconds until the progress deadline must be checked, or None.
     """
 
-    deployment: Object
+    deployment: v1.Deployment
     create: Object | None = None
     update: dict[str, Object] = field(default_factory=dict)
     delete: list[Object] = field(default_factory=list)
@@ -35,7 +35,7 @@ class Plan:
     recheck_after: float | None = None
 
 
-def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_running: bool, now: float) -> Plan:
+def reconcile(deployment: v1.Deployment, replica_sets: list[Object], *, old_pods_running: bool, now: float) -> Plan:
     """Plan one sync of a Deployment from the ReplicaSets that it owns.
 
     ``old_pods_running`` says that a pod of an old ReplicaSet has not terminated; only the Recreate strategy waits
@@ -62,7 +62,7 @@ def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_runnin
 class _Rollout:
     """Builds the plan for one rollout step. ``sets`` holds the ReplicaSets after it, by name and oldest first."""
 
-    def __init__(self, deployment: Object, replica_sets: list[Object], now: float) -> None:
+    def __init__(self, deployment: v1.Deployment, replica_sets: list[Object], now: float) -> None:
         self.now = now
         self.deployment = deployment
         self.status: Object = dict(deployment.get("status") or {})
@@ -120,7 +120,7 @@ class _Rollout:
             if status.has_deadline(self.deployment):
                 self._set_progressing(status.CREATED, f'Created new replica set "{meta.name(new_set)}"')
 
-    def _creation_is_unreported(self, rs: Object) -> bool:
+    def _creation_is_unreported(self, rs: v1.ReplicaSet) -> bool:
         """Return whether the status write that follows the creation of ``rs`` was lost, as it is in a conflict.
 
         That write carries the revision too. Without it the status says that the previous rollout has completed, and
@@ -133,7 +133,7 @@ class _Rollout:
     def _set_progressing(self, reason: str, message: str) -> None:
         status.put(self.status, status.condition("Progressing", "True", reason, message, self.now))
 
-    def _update_set(self, rs: Object, *, annotations: dict[str, str] | None = None, **spec: Any) -> None:
+    def _update_set(self, rs: v1.ReplicaSet, *, annotations: dict[str, str] | None = None, **spec: Any) -> None:
         name = meta.name(rs)
         changed = {**rs, "spec": {**rs["spec"], **spec}}
         if annotations is not None:
@@ -143,7 +143,7 @@ class _Rollout:
             self.new = changed
         self.plan.update[name] = changed
 
-    def _resize(self, rs: Object, size: int) -> bool:
+    def _resize(self, rs: v1.ReplicaSet, size: int) -> bool:
         """Scale a ReplicaSet and update its desired-replicas annotations. Return whether its replica count changes."""
         old_size = replicas_of(rs)
         surge = strategy.max_surge(self.deployment)
@@ -310,5 +310,5 @@ class _Rollout:
                 self.plan.events[name] = ("Normal", "ScalingReplicaSet", message)
 
 
-def _creation_order(rs: Object) -> tuple[str, str]:
+def _creation_order(rs: v1.ReplicaSet) -> tuple[str, str]:
     return rs["metadata"].get("creationTimestamp") or "~", meta.name(rs)

@@ -2,8 +2,8 @@
 proportional scaling.
 """
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 
 REVISION = "deployment.kubernetes.io/revision"
 HISTORY = "deployment.kubernetes.io/revision-history"
@@ -24,7 +24,7 @@ _NOT_COPIED = frozenset(
 _HISTORY_LENGTH = 2000
 
 
-def number_of(obj: Object) -> int:
+def number_of(obj: ReadOnlyObject) -> int:
     """Return the object's revision number, or 0 if the annotation is missing or invalid."""
     return _parse_int(meta.annotations(obj).get(REVISION)) or 0
 
@@ -36,12 +36,12 @@ def _parse_int(text: str | None) -> int | None:
         return None
 
 
-def desired_replicas(replica_set: Object) -> int | None:
+def desired_replicas(replica_set: v1.ReplicaSet) -> int | None:
     """Return the Deployment's ``spec.replicas`` at the time it last scaled this ReplicaSet."""
     return _parse_int(meta.annotations(replica_set).get(DESIRED))
 
 
-def max_replicas(replica_set: Object) -> int | None:
+def max_replicas(replica_set: v1.ReplicaSet) -> int | None:
     return _parse_int(meta.annotations(replica_set).get(MAX))
 
 
@@ -49,7 +49,7 @@ def size_annotations(replicas: int, surge: int) -> dict[str, str]:
     return {DESIRED: str(replicas), MAX: str(replicas + surge)}
 
 
-def inherited(deployment: Object, replica_set: Object, revision: int) -> dict[str, str]:
+def inherited(deployment: v1.Deployment, replica_set: v1.ReplicaSet, revision: int) -> dict[str, str]:
     """Return the annotations for the current ReplicaSet: the Deployment's, plus ``revision`` if it is higher.
 
     A ReplicaSet that becomes current again (a rollback) keeps its earlier revisions in the history annotation.

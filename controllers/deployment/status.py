@@ -4,8 +4,8 @@ wait`` read them.
 
 from collections.abc import Sequence
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.controllers.deployment.strategy import counted, max_unavailable, replicas_of, total
 
 _NO_DEADLINE = 2**31 - 1
@@ -19,7 +19,7 @@ CREATE_ERROR = "ReplicaSetCreateError"
 UPDATED = "ReplicaSetUpdated"
 
 
-def has_deadline(deployment: Object) -> bool:
+def has_deadline(deployment: v1.Deployment) -> bool:
     deadline = deployment["spec"].get("progressDeadlineSeconds")
     return deadline is not None and deadline != _NO_DEADLINE
 
@@ -64,7 +64,7 @@ def drop(status: Object, type_: str) -> None:
         status.pop("conditions", None)
 
 
-def is_complete(deployment: Object, status: Object) -> bool:
+def is_complete(deployment: v1.Deployment, status: ReadOnlyObject) -> bool:
     """Return whether the rollout has finished: all replicas are updated and available, and no old ones remain."""
     wanted = replicas_of(deployment)
     return (
@@ -73,11 +73,11 @@ def is_complete(deployment: Object, status: Object) -> bool:
     )
 
 
-def _has_progressed(old: Object, new: Object) -> bool:
-    def count(status: Object, field: str) -> int:
+def _has_progressed(old: ReadOnlyObject, new: Object) -> bool:
+    def count(status: ReadOnlyObject, field: str) -> int:
         return status.get(field) or 0
 
-    def outdated(status: Object) -> int:
+    def outdated(status: ReadOnlyObject) -> int:
         return count(status, "replicas") - count(status, "updatedReplicas")
 
     return (
@@ -88,18 +88,18 @@ def _has_progressed(old: Object, new: Object) -> bool:
     )
 
 
-def _deadline(deployment: Object, current: Object) -> float:
+def _deadline(deployment: v1.Deployment, current: Object) -> float:
     return meta.parse_time(current["lastUpdateTime"]) + deployment["spec"]["progressDeadlineSeconds"]
 
 
-def _has_timed_out(deployment: Object, status: Object, now: float) -> bool:
+def _has_timed_out(deployment: v1.Deployment, status: Object, now: float) -> bool:
     current = progressing(status)
     if current is None or current.get("reason") == AVAILABLE:
         return False
     return current.get("reason") == TIMED_OUT or _deadline(deployment, current) < now
 
 
-def check_paused(deployment: Object, status: Object, now: float) -> None:
+def check_paused(deployment: v1.Deployment, status: Object, now: float) -> None:
     """Set the Progressing condition to paused or resumed, so that a pause does not count against the deadline."""
     if not has_deadline(deployment):
         return
@@ -115,7 +115,7 @@ def check_paused(deployment: Object, status: Object, now: float) -> None:
 
 
 def counts(
-    deployment: Object, status: Object, new: Object | None, replica_sets: Sequence[Object], now: float
+    deployment: v1.Deployment, status: Object, new: Object | None, replica_sets: Sequence[Object], now: float
 ) -> Object:
     """Return a new Deployment status, with replica counts and the Available condition computed from the ReplicaSets.
 
@@ -161,7 +161,7 @@ def _terminating(replica_sets: Sequence[Object]) -> int | None:
 
 
 def sync_progressing_condition(
-    deployment: Object, old: Object, new_status: Object, new: Object | None, now: float
+    deployment: v1.Deployment, old: ReadOnlyObject, new_status: Object, new: Object | None, now: float
 ) -> None:
     """Set the Progressing condition in the new status ``new_status`` to complete, progressing or timed out.
 
@@ -202,7 +202,7 @@ def copy_failure(new_status: Object, new: Object | None, replica_sets: Sequence[
     drop(new_status, "ReplicaFailure")
 
 
-def recheck_after(deployment: Object, status: Object, now: float) -> float | None:
+def recheck_after(deployment: v1.Deployment, status: Object, now: float) -> float | None:
     """Return the seconds until the progress deadline passes, or None if no deadline is running."""
     current = progressing(status)
     if not has_deadline(deployment) or current is None:

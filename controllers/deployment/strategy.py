@@ -2,12 +2,13 @@
 
 from collections.abc import Iterable
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment import revision
 from minik8s.controllers.intorstr import scaled
 
 
-def replicas_of(obj: Object) -> int:
+def replicas_of(obj: v1.Deployment | v1.ReplicaSet) -> int:
     """Return the desired replica count of a Deployment or ReplicaSet."""
     replicas = obj["spec"].get("replicas")
     return 1 if replicas is None else replicas
@@ -22,11 +23,11 @@ def counted(replica_sets: Iterable[Object | None], field: str) -> int:
     return sum((rs.get("status") or {}).get(field) or 0 for rs in replica_sets if rs is not None)
 
 
-def is_rolling(deployment: Object) -> bool:
+def is_rolling(deployment: v1.Deployment) -> bool:
     return (deployment["spec"].get("strategy") or {}).get("type", "RollingUpdate") == "RollingUpdate"
 
 
-def _fenceposts(deployment: Object) -> tuple[int, int]:
+def _fenceposts(deployment: v1.Deployment) -> tuple[int, int]:
     """Return ``(maxSurge, maxUnavailable)`` as pod counts, rounded up and down respectively, and never both zero."""
     rolling = (deployment["spec"].get("strategy") or {}).get("rollingUpdate") or {}
     wanted = replicas_of(deployment)
@@ -35,18 +36,18 @@ def _fenceposts(deployment: Object) -> tuple[int, int]:
     return (surge, unavailable) if surge or unavailable else (0, 1)
 
 
-def max_surge(deployment: Object) -> int:
+def max_surge(deployment: v1.Deployment) -> int:
     return _fenceposts(deployment)[0] if is_rolling(deployment) else 0
 
 
-def max_unavailable(deployment: Object) -> int:
+def max_unavailable(deployment: v1.Deployment) -> int:
     wanted = replicas_of(deployment)
     if not is_rolling(deployment) or wanted == 0:
         return 0
     return min(_fenceposts(deployment)[1], wanted)
 
 
-def new_size(deployment: Object, new: Object, replica_sets: Iterable[Object]) -> int:
+def new_size(deployment: v1.Deployment, new: Object, replica_sets: Iterable[Object]) -> int:
     """Return the size to which the ``new`` ReplicaSet, one of ``replica_sets``, may be scaled up now."""
     wanted = replicas_of(deployment)
     size = replicas_of(new)
@@ -56,7 +57,7 @@ def new_size(deployment: Object, new: Object, replica_sets: Iterable[Object]) ->
     return size if room <= 0 else size + min(room, wanted - size)
 
 
-def proportional_sizes(deployment: Object, active: list[Object]) -> dict[str, int]:
+def proportional_sizes(deployment: v1.Deployment, active: list[Object]) -> dict[str, int]:
     """Return the new replica count of each ``active`` ReplicaSet, by name, when a Deployment is scaled during a
     rollout.
 
@@ -86,7 +87,7 @@ def _created(obj: Object) -> tuple[str, str]:
     return obj["metadata"].get("creationTimestamp") or "", obj["metadata"]["name"]
 
 
-def _proportion(deployment: Object, rs: Object, to_add: int, added: int) -> int:
+def _proportion(deployment: v1.Deployment, rs: v1.ReplicaSet, to_add: int, added: int) -> int:
     """Return the ReplicaSet's share of ``to_add`` replicas, of which ``added`` have been distributed already."""
     if replicas_of(rs) == 0 or to_add == 0 or to_add == added:
         return 0
@@ -94,7 +95,7 @@ def _proportion(deployment: Object, rs: Object, to_add: int, added: int) -> int:
     return min(fraction, to_add - added) if to_add > 0 else max(fraction, to_add - added)
 
 
-def _fraction(deployment: Object, rs: Object) -> int:
+def _fraction(deployment: v1.Deployment, rs: v1.ReplicaSet) -> int:
     """Return the change in size that keeps the ReplicaSet's share of the Deployment's maximum replica count."""
     size = replicas_of(rs)
     if replicas_of(deployment) == 0:

@@ -4,8 +4,8 @@ from typing import Any
 
 import orjson
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 HASH_LABEL = "pod-template-hash"
 
@@ -26,7 +26,7 @@ def _fnv32a(data: bytes) -> int:
     return value
 
 
-def compute_hash(template: Object, collisions: int | None) -> str:
+def compute_hash(template: ReadOnlyObject, collisions: int | None) -> str:
     """Return a stable hash of the pod template. ``collisions`` is mixed in to get another name after a collision."""
     value = _fnv32a(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))
     if collisions is not None:
@@ -44,26 +44,26 @@ def _significant(value: Any) -> Any:
     return value
 
 
-def _without_hash(template: Object) -> Object:
+def _without_hash(template: ReadOnlyObject) -> Object:
     metadata = dict(template.get("metadata") or {})
     labels = {k: v for k, v in (metadata.get("labels") or {}).items() if k != HASH_LABEL}
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 
-def equal(a: Object, b: Object) -> bool:
+def equal(a: Object, b: ReadOnlyObject) -> bool:
     """Return whether two pod templates are equal, ignoring the ``pod-template-hash`` label."""
     a = _without_hash(a)
     b = _without_hash(b)
     return a == b or _significant(a) == _significant(b)
 
 
-def replica_set(deployment: Object) -> Object:
+def replica_set(deployment: v1.Deployment) -> Object:
     """Build the ReplicaSet for the Deployment's current template; the caller sets its replica count."""
     spec = deployment["spec"]
     template = spec["template"]
     suffix = compute_hash(template, (deployment.get("status") or {}).get("collisionCount"))
     labels = {**((template.get("metadata") or {}).get("labels") or {}), HASH_LABEL: suffix}
-    selector = dict(spec["selector"])
+    selector = spec["selector"].copy()
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), HASH_LABEL: suffix}
     body: Object = {
         "replicas": 0,

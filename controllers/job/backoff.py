@@ -6,7 +6,7 @@ its own delay and limit; its failure count travels from a pod to its replacement
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import backoff
 from minik8s.controllers.job import failure
@@ -24,7 +24,7 @@ class BackoffRecord:
         self._last_success = 0.0
         self._failures: dict[str, float] = {}
 
-    def observe(self, job: Object, job_pods: Iterable[Object], now: float) -> None:
+    def observe(self, job: v1.Job, job_pods: Iterable[Object], now: float) -> None:
         """Record the failed pods, and forget failures that precede the latest success."""
         for pod in job_pods:
             if has_succeeded(pod):
@@ -42,22 +42,22 @@ class BackoffRecord:
         return last_failure + _BACKOFF.delay(len(self._failures) - 1) - now
 
 
-def is_per_index(job: Object) -> bool:
+def is_per_index(job: v1.Job) -> bool:
     return job["spec"].get("backoffLimitPerIndex") is not None
 
 
-def _count(pod: Object, annotation: str) -> int:
+def _count(pod: v1.Pod, annotation: str) -> int:
     return number_annotation(pod, annotation) or 0
 
 
-def earlier_failures(pod: Object) -> int:
+def earlier_failures(pod: v1.Pod) -> int:
     """Return how many pods with the same completion index failed before this one, including failures that the pod
     failure policy ignored.
     """
     return _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES)
 
 
-def fails_index(job: Object, failed: Object) -> bool:
+def fails_index(job: v1.Job, failed: Object) -> bool:
     """Return whether this failed pod makes its completion index fail for good."""
     action, _ = failure.match_pod_failure_policy(job, failed)
     exhausted = _count(failed, FAILURES) >= job["spec"]["backoffLimitPerIndex"]
@@ -69,7 +69,7 @@ def remaining_for_index(failed: Object, now: float) -> float:
     return (finished_at(failed) or 0.0) + _BACKOFF.delay(earlier_failures(failed)) - now
 
 
-def annotations_after(job: Object, failed: Object | None) -> dict[str, str]:
+def annotations_after(job: v1.Job, failed: Object | None) -> dict[str, str]:
     """Return the failure-count annotations for the pod that replaces ``failed``, or for an index's first pod."""
     if failed is None:
         return {FAILURES: "0"}

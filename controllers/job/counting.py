@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.controllers import pods
 from minik8s.controllers.job import backoff, failure, indexes
 from minik8s.controllers.job.pod import has_failed, has_succeeded, is_indexed, is_tracked, valid_index
@@ -43,7 +43,7 @@ class Count:
     held: dict[int, Object] = field(default_factory=dict)
 
 
-def count(job: Object, job_pods: Iterable[Object], *, ending: bool, release_all: bool = False) -> Count:
+def count(job: ReadOnlyObject, job_pods: Iterable[Object], *, ending: bool, release_all: bool = False) -> Count:
     """Count the Job's finished pods.
 
     ``ending`` means that the Job is failing, so unfinished pods count as failed. With it or ``release_all``, no pod
@@ -77,7 +77,7 @@ def count(job: Object, job_pods: Iterable[Object], *, ending: bool, release_all:
     return counts
 
 
-def _fail_job_message(job: Object, job_pods: list[Object]) -> str:
+def _fail_job_message(job: ReadOnlyObject, job_pods: list[Object]) -> str:
     """Return the message for the first pod that matches a FailJob rule, or an empty string."""
     for pod in job_pods:
         action, message = failure.match_pod_failure_policy(job, pod)
@@ -86,7 +86,7 @@ def _fail_job_message(job: Object, job_pods: list[Object]) -> str:
     return ""
 
 
-def _from_status(job: Object, tracked: dict[str, Object]) -> Count:
+def _from_status(job: ReadOnlyObject, tracked: dict[str, Object]) -> Count:
     """Return the counts in the status, plus the uncounted pods that have lost their finalizer or are deleted."""
     status = job.get("status") or {}
     counts = Count(0, 0)
@@ -100,7 +100,7 @@ def _from_status(job: Object, tracked: dict[str, Object]) -> Count:
     return counts
 
 
-def _finish_indexes(job: Object, tracked: Iterable[Object], counts: Count) -> None:
+def _finish_indexes(job: ReadOnlyObject, tracked: Iterable[Object], counts: Count) -> None:
     """Add the indexes that the ``tracked`` pods have completed or failed for good to ``counts``."""
     for pod in tracked:
         index = valid_index(job, pod)
@@ -112,7 +112,7 @@ def _finish_indexes(job: Object, tracked: Iterable[Object], counts: Count) -> No
             counts.failed_indexes.add(index)
 
 
-def _awaiting_replacement(job: Object, job_pods: list[Object], counts: Count) -> dict[int, Object]:
+def _awaiting_replacement(job: ReadOnlyObject, job_pods: list[Object], counts: Count) -> dict[int, Object]:
     """Return, by completion index, the latest failed pod of each unfinished index that has no active pod."""
     settled = (
         counts.completed | counts.failed_indexes | {valid_index(job, pod) for pod in job_pods if pods.is_active(pod)}
@@ -121,7 +121,7 @@ def _awaiting_replacement(job: Object, job_pods: list[Object], counts: Count) ->
     return {index: pod for pod in failed if (index := valid_index(job, pod)) is not None and index not in settled}
 
 
-def _outcome(job: Object, pod: Object, ending: bool) -> str | None:
+def _outcome(job: ReadOnlyObject, pod: Object, ending: bool) -> str | None:
     """Return the counter that the pod adds to (``succeeded`` or ``failed``), or None."""
     if is_indexed(job) and (has_succeeded(pod) or valid_index(job, pod) is None):
         return None

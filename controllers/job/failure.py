@@ -1,7 +1,9 @@
 """The pod failure policy: which failures end the Job or their index at once, and which do not count."""
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from collections.abc import Sequence
+
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 
 FAIL_JOB = "FailJob"
 FAIL_INDEX = "FailIndex"
@@ -9,7 +11,7 @@ IGNORE = "Ignore"
 COUNT = "Count"
 
 
-def match_pod_failure_policy(job: Object, pod: Object) -> tuple[str, str]:
+def match_pod_failure_policy(job: v1.Job, pod: v1.Pod) -> tuple[str, str]:
     """Return the action of the first pod failure rule that matches (default Count), and the message for FailJob."""
     if (pod.get("status") or {}).get("phase") != "Failed":
         return COUNT, ""
@@ -21,7 +23,7 @@ def match_pod_failure_policy(job: Object, pod: Object) -> tuple[str, str]:
     return COUNT, ""
 
 
-def _by_exit_codes(pod: Object, rule: Object | None) -> str:
+def _by_exit_codes(pod: v1.Pod, rule: ReadOnlyObject | None) -> str:
     """Describe the container whose exit code matches an ``onExitCodes`` rule, or return an empty string."""
     if not rule:
         return ""
@@ -35,7 +37,7 @@ def _by_exit_codes(pod: Object, rule: Object | None) -> str:
     return ""
 
 
-def _by_conditions(pod: Object, patterns: list[Object] | None) -> str:
+def _by_conditions(pod: v1.Pod, patterns: Sequence[ReadOnlyObject] | None) -> str:
     """Describe the pod condition that matches an ``onPodConditions`` pattern, or return an empty string."""
     for pattern in patterns or ():
         condition = meta.get_condition(pod, pattern["type"])

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from itertools import islice
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.job import backoff, indexes, success
@@ -40,7 +40,7 @@ class Plan:
     annotations: dict[int | None, dict[str, str]] = field(default_factory=dict)
 
 
-def end_of(job: Object) -> Object | None:
+def end_of(job: v1.Job) -> Object | None:
     """Return the Job's Complete or Failed condition, or None if it has not finished."""
     for type_ in ("Complete", "Failed"):
         if meta.condition_is_true(job, type_):
@@ -48,10 +48,10 @@ def end_of(job: Object) -> Object | None:
     return None
 
 
-def reconcile(job: Object, job_pods: list[Object], now: float, failures: BackoffRecord | None = None) -> Plan:
+def reconcile(job: v1.Job, job_pods: list[Object], now: float, failures: BackoffRecord | None = None) -> Plan:
     """Plan one sync of a Job. ``failures`` carries the back-off state between syncs, and is updated in place."""
     if end_of(job) is not None:
-        return Plan(status=job.get("status") or {}, release=[pod for pod in job_pods if is_tracked(pod)])
+        return Plan(status=dict(job.get("status") or {}), release=[pod for pod in job_pods if is_tracked(pod)])
     failures = failures or BackoffRecord()
     if not backoff.is_per_index(job):
         failures.observe(job, job_pods, now)
@@ -61,7 +61,7 @@ def reconcile(job: Object, job_pods: list[Object], now: float, failures: Backoff
 class _JobSync:
     """The state of one sync of an unfinished Job, from which :meth:`run` builds the plan."""
 
-    def __init__(self, job: Object, job_pods: list[Object], now: float, failures: BackoffRecord) -> None:
+    def __init__(self, job: v1.Job, job_pods: list[Object], now: float, failures: BackoffRecord) -> None:
         self.job = job
         self.spec = job["spec"]
         self.now = now
@@ -123,7 +123,7 @@ class _JobSync:
         if max_failed_indexes is not None and len(counts.failed_indexes) > max_failed_indexes:
             message = "Job has exceeded the specified maximal number of failed indexes"
             return _condition("FailureTarget", "MaxFailedIndexesExceeded", message)
-        if counts.failed_indexes and len(counts.failed_indexes) + len(counts.completed) >= completions:
+        if counts.failed_indexes and len(counts.failed_indexes) + len(counts.completed) >= self.spec["completions"]:
             return _condition("FailureTarget", "FailedIndexes", "Job has failed indexes")
         if (rule := success.matched_rule(self.job, counts.completed)) is not None:
             return _condition("SuccessCriteriaMet", "SuccessPolicy", f"Matched rules at index {rule}")
@@ -297,7 +297,7 @@ def _deletion_order(active: list[Object]) -> list[Object]:
     Unlike a ReplicaSet, a Job compares times exactly, and ignores the pod-deletion-cost annotation.
     """
 
-    def progress(pod: Object) -> tuple[float, ...]:
+    def progress(pod: v1.Pod) -> tuple[float, ...]:
         is_running = (pod.get("status") or {}).get("phase") == "Running"
         is_ready = pods.is_ready(pod)
         ready_since = pods.ready_since(pod) if is_ready else 0.0

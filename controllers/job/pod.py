@@ -1,6 +1,6 @@
 """Builds a Job's pods, and reads their index, outcome and finish time."""
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 
@@ -10,40 +10,40 @@ INDEX = "batch.kubernetes.io/job-completion-index"
 _LONGEST_PREFIX = 58
 
 
-def is_indexed(job: Object) -> bool:
+def is_indexed(job: v1.Job) -> bool:
     return job["spec"].get("completionMode") == "Indexed"
 
 
-def is_tracked(pod: Object) -> bool:
+def is_tracked(pod: v1.Pod) -> bool:
     return meta.has_finalizer(pod, FINALIZER)
 
 
-def number_annotation(pod: Object, name: str) -> int | None:
+def number_annotation(pod: v1.Pod, name: str) -> int | None:
     """Return the annotation as a non-negative integer, or None if it is missing or invalid (users can edit it)."""
     text = meta.annotations(pod).get(name, "")
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 10 else None
 
 
-def index_of(pod: Object) -> int | None:
+def index_of(pod: v1.Pod) -> int | None:
     return number_annotation(pod, INDEX)
 
 
-def valid_index(job: Object, pod: Object) -> int | None:
+def valid_index(job: v1.Job, pod: v1.Pod) -> int | None:
     """Return the pod's completion index if it is below ``spec.completions``, else None."""
     index = index_of(pod)
     return index if index is not None and index < (job["spec"].get("completions") or 0) else None
 
 
-def only_replaces_failed(job: Object) -> bool:
+def only_replaces_failed(job: v1.Job) -> bool:
     """Return whether the Job replaces a terminating pod only after it has reached the Failed phase."""
     return job["spec"].get("podReplacementPolicy") == "Failed"
 
 
-def has_succeeded(pod: Object) -> bool:
+def has_succeeded(pod: v1.Pod) -> bool:
     return (pod.get("status") or {}).get("phase") == "Succeeded"
 
 
-def has_failed(job: Object, pod: Object) -> bool:
+def has_failed(job: v1.Job, pod: v1.Pod) -> bool:
     """Return whether the pod counts as failed. Depending on the replacement policy this includes terminating pods,
     which may never reach a final phase.
     """
@@ -54,7 +54,7 @@ def has_failed(job: Object, pod: Object) -> bool:
     return meta.is_deleting(pod) and not has_succeeded(pod)
 
 
-def finished_at(pod: Object) -> float | None:
+def finished_at(pod: v1.Pod) -> float | None:
     """Return when the pod's last container exited, or else when it became unready, was deleted or was created."""
     status = pod.get("status") or {}
     metadata = pod["metadata"]
@@ -72,7 +72,7 @@ def finished_at(pod: Object) -> float | None:
     return meta.parse_time(metadata["creationTimestamp"]) if metadata.get("creationTimestamp") else None
 
 
-def make(job: Object, index: int | None, annotations: dict[str, str] | None = None) -> Object:
+def make(job: v1.Job, index: int | None, annotations: dict[str, str] | None = None) -> Object:
     """Build a pod for the Job, with the tracking finalizer and, if indexed, its ``index`` and extra ``annotations``."""
     pod = pods.from_template(job["spec"]["template"], job)
     metadata = pod["metadata"]

@@ -2,8 +2,8 @@
 
 import re
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.controllers.history import POD_LABEL
 
 NAME_LABEL = "statefulset.kubernetes.io/pod-name"
@@ -11,31 +11,31 @@ INDEX_LABEL = "apps.kubernetes.io/pod-index"
 _ORDINAL = re.compile(r"(.*)-(\d+)", re.ASCII | re.DOTALL)
 
 
-def start_of(owner: Object) -> int:
+def start_of(owner: v1.StatefulSet) -> int:
     return (owner["spec"].get("ordinals") or {}).get("start") or 0
 
 
-def ordinals(owner: Object) -> range:
+def ordinals(owner: v1.StatefulSet) -> range:
     """Return the range of pod ordinals that the StatefulSet's ``replicas`` and ``ordinals.start`` call for."""
     replicas = owner["spec"].get("replicas")
     return range(start_of(owner), start_of(owner) + (1 if replicas is None else replicas))
 
 
-def ordinal_of(owner: Object, pod: Object) -> int | None:
+def ordinal_of(owner: v1.StatefulSet, pod: v1.Pod) -> int | None:
     """Return the ordinal in the pod's name, or None if the name does not belong to the set."""
     match = _ORDINAL.fullmatch(meta.name(pod))
     return int(match[2]) if match and match[1] == meta.name(owner) else None
 
 
-def pod_name(owner: Object, ordinal: int) -> str:
+def pod_name(owner: v1.StatefulSet, ordinal: int) -> str:
     return f"{meta.name(owner)}-{ordinal}"
 
 
-def claim_name(owner: Object, claim: Object, ordinal: int) -> str:
+def claim_name(owner: v1.StatefulSet, claim: ReadOnlyObject, ordinal: int) -> str:
     return f"{claim['metadata']['name']}-{meta.name(owner)}-{ordinal}"
 
 
-def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Object:
+def make_pod(owner: v1.StatefulSet, template: Object, revision: str, ordinal: int) -> Object:
     """Build the pod for an ordinal from the ``template`` of ``revision``. Claim templates replace volumes of the same
     name.
     """
@@ -73,7 +73,7 @@ def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Ob
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
-def make_claims(owner: Object, ordinal: int) -> list[Object]:
+def make_claims(owner: v1.StatefulSet, ordinal: int) -> list[Object]:
     """Build the PersistentVolumeClaims for the pod with this ordinal. They get an ownerReference to the StatefulSet
     only if its ``whenDeleted`` retention policy is Delete.
     """

@@ -6,7 +6,7 @@ everything at once, except for updates, which take ``maxUnavailable`` pods at a 
 
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.history import POD_LABEL
@@ -38,32 +38,32 @@ class Plan:
     held_from: int | None = None
 
 
-def _is_parallel(owner: Object) -> bool:
+def _is_parallel(owner: v1.StatefulSet) -> bool:
     return owner["spec"].get("podManagementPolicy") == "Parallel"
 
 
-def _revision(pod: Object) -> str:
+def _revision(pod: v1.Pod) -> str:
     return meta.labels(pod).get(POD_LABEL, "")
 
 
-def _is_running_and_ready(pod: Object) -> bool:
+def _is_running_and_ready(pod: v1.Pod) -> bool:
     return (pod.get("status") or {}).get("phase") == "Running" and pods.is_ready(pod)
 
 
-def _is_pending(pod: Object) -> bool:
+def _is_pending(pod: v1.Pod) -> bool:
     return (pod.get("status") or {}).get("phase") == "Pending"
 
 
-def partition_of(owner: Object) -> int:
+def partition_of(owner: v1.StatefulSet) -> int:
     rolling = (owner["spec"].get("updateStrategy") or {}).get("rollingUpdate") or {}
     return rolling.get("partition") or 0
 
 
-def _is_rolling(owner: Object) -> bool:
+def _is_rolling(owner: v1.StatefulSet) -> bool:
     return (owner["spec"].get("updateStrategy") or {}).get("type", "RollingUpdate") == "RollingUpdate"
 
 
-def status(owner: Object, set_pods: list[Object], current: str, update: str, now: float) -> Object:
+def status(owner: v1.StatefulSet, set_pods: list[Object], current: str, update: str, now: float) -> Object:
     """Compute the StatefulSet's status from its pods. ``current`` and ``update`` are its revision names."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     live = [p for p in set_pods if not meta.is_deleting(p)]
@@ -89,7 +89,7 @@ def status(owner: Object, set_pods: list[Object], current: str, update: str, now
     }
 
 
-def reconcile(owner: Object, set_pods: list[Object], current: str, update: str, now: float) -> Plan:
+def reconcile(owner: v1.StatefulSet, set_pods: list[Object], current: str, update: str, now: float) -> Plan:
     """Plan one sync of a StatefulSet. ``current`` and ``update`` are the names of its revisions."""
     plan = Plan(status=status(owner, set_pods, current, update, now))
     if meta.is_deleting(owner):
@@ -102,7 +102,7 @@ class _StatefulSetSync:
     """The state of one sync, from which :meth:`run` fills the plan."""
 
     def __init__(
-        self, owner: Object, set_pods: list[Object], current: str, update: str, now: float, plan: Plan
+        self, owner: v1.StatefulSet, set_pods: list[Object], current: str, update: str, now: float, plan: Plan
     ) -> None:
         self.owner = owner
         self.current = current
@@ -126,10 +126,10 @@ class _StatefulSetSync:
         by_ordinal = [self.wanted[ordinal] for ordinal in sorted(self.wanted)] + self.condemned[::-1]
         self.first_unhealthy = next((p for p in by_ordinal if not self._healthy(p)), None)
 
-    def _healthy(self, pod: Object) -> bool:
+    def _healthy(self, pod: v1.Pod) -> bool:
         return _is_running_and_ready(pod) and not meta.is_deleting(pod)
 
-    def _available(self, pod: Object) -> bool:
+    def _available(self, pod: v1.Pod) -> bool:
         """Return whether the pod is available. If only ``minReadySeconds`` is outstanding, schedule a recheck."""
         if not _is_running_and_ready(pod):
             return False

@@ -4,22 +4,22 @@ The policy decides whether the StatefulSet, the pod or neither owns a pod's clai
 deletes the claims with their owner. Upstream: ``updateClaimOwnerRefForSetAndPod`` in pkg/controller/statefulset.
 """
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object, OwnerReference
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, OwnerReference, ReadOnlyObject
 from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
 
 
-def deletes(owner: Object, when: str) -> bool:
+def deletes(owner: v1.StatefulSet, when: str) -> bool:
     """Return whether the claim retention policy for ``when`` (``whenDeleted`` or ``whenScaled``) is Delete."""
     return (owner["spec"].get("persistentVolumeClaimRetentionPolicy") or {}).get(when) == "Delete"
 
 
-def has_foreign_controller(claim: Object, owner: Object, pod: Object) -> bool:
+def has_foreign_controller(claim: Object, owner: v1.StatefulSet, pod: v1.Pod) -> bool:
     controller = meta.controller_of(claim)
     return controller is not None and not any(_refers_to(controller, obj) for obj in (owner, pod))
 
 
-def desired_owner_references(claim: Object, owner: Object, pod: Object) -> list[OwnerReference] | None:
+def desired_owner_references(claim: Object, owner: v1.StatefulSet, pod: v1.Pod) -> list[OwnerReference] | None:
     """Return the ownerReferences that the retention policy of the StatefulSet ``owner`` requires on the pod's claim.
 
     Return None if no update is needed: the references are already correct, or one of them points to an earlier
@@ -48,5 +48,5 @@ def is_stale(claim: Object, pod_name: str) -> bool:
     )
 
 
-def _refers_to(reference: OwnerReference, obj: Object) -> bool:
+def _refers_to(reference: OwnerReference, obj: ReadOnlyObject) -> bool:
     return (reference["kind"], reference["name"]) == (obj["kind"], meta.name(obj))

@@ -4,7 +4,7 @@ These are pure functions on plain dicts, shared by the API server, the controlle
 """
 
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any, TypedDict
 
@@ -12,6 +12,8 @@ from minik8s.componentbase.world import current_world
 
 #: Any API object, as plain JSON, so that a round trip loses no field.
 Object = dict[str, Any]
+#: For a parameter that is only read. It also accepts the TypedDicts of :mod:`.v1`.
+ReadOnlyObject = Mapping[str, Any]
 
 
 class OwnerReference(TypedDict, total=False):
@@ -113,7 +115,7 @@ def generate_name(prefix: str) -> str:
     return prefix[:_MAX_GENERATED_PREFIX] + random_suffix()
 
 
-def key(obj: Object) -> str:
+def key(obj: ReadOnlyObject) -> str:
     """Return an object's key in caches and work queues: ``namespace/name``, or ``name`` if it is cluster-scoped."""
     metadata: ObjectMeta = obj["metadata"]
     namespace = metadata.get("namespace")
@@ -125,32 +127,32 @@ def split_key(key: str) -> tuple[str, str]:
     return namespace, name
 
 
-def name(obj: Object) -> str:
+def name(obj: ReadOnlyObject) -> str:
     metadata: ObjectMeta = obj["metadata"]
     return metadata["name"]
 
 
-def namespace(obj: Object) -> str:
+def namespace(obj: ReadOnlyObject) -> str:
     metadata: ObjectMeta = obj["metadata"]
     return metadata.get("namespace") or ""
 
 
-def uid(obj: Object) -> str:
+def uid(obj: ReadOnlyObject) -> str:
     metadata: ObjectMeta = obj["metadata"]
     return metadata.get("uid") or ""
 
 
-def labels(obj: Object) -> dict[str, str]:
+def labels(obj: ReadOnlyObject) -> dict[str, str]:
     metadata: ObjectMeta = obj["metadata"]
     return metadata.get("labels") or {}
 
 
-def annotations(obj: Object) -> dict[str, str]:
+def annotations(obj: ReadOnlyObject) -> dict[str, str]:
     metadata: ObjectMeta = obj["metadata"]
     return metadata.get("annotations") or {}
 
 
-def is_deleting(obj: Object) -> bool:
+def is_deleting(obj: ReadOnlyObject) -> bool:
     metadata: ObjectMeta = obj["metadata"]
     return bool(metadata.get("deletionTimestamp"))
 
@@ -158,22 +160,22 @@ def is_deleting(obj: Object) -> bool:
 # --- owners -----------------------------------------------------------------------------------------------------
 
 
-def owner_references(obj: Object) -> list[OwnerReference]:
+def owner_references(obj: ReadOnlyObject) -> list[OwnerReference]:
     metadata: ObjectMeta = obj["metadata"]
     return metadata.get("ownerReferences") or []
 
 
-def controller_of(obj: Object) -> OwnerReference | None:
+def controller_of(obj: ReadOnlyObject) -> OwnerReference | None:
     """Return the object's controller owner reference, or None."""
     return next((r for r in owner_references(obj) if r.get("controller")), None)
 
 
-def is_controlled_by(obj: Object, owner: Object) -> bool:
+def is_controlled_by(obj: ReadOnlyObject, owner: ReadOnlyObject) -> bool:
     reference = controller_of(obj)
     return reference is not None and reference["uid"] == owner["metadata"]["uid"]
 
 
-def controller_reference(owner: Object) -> OwnerReference:
+def controller_reference(owner: ReadOnlyObject) -> OwnerReference:
     """Build the reference that a controller sets on objects it creates. It blocks the owner's foreground deletion."""
     return {
         "apiVersion": owner["apiVersion"],
@@ -188,12 +190,12 @@ def controller_reference(owner: Object) -> OwnerReference:
 # --- finalizers -------------------------------------------------------------------------------------------------
 
 
-def finalizers(obj: Object) -> list[str]:
+def finalizers(obj: ReadOnlyObject) -> list[str]:
     metadata: ObjectMeta = obj["metadata"]
     return metadata.get("finalizers") or []
 
 
-def has_finalizer(obj: Object, finalizer: str) -> bool:
+def has_finalizer(obj: ReadOnlyObject, finalizer: str) -> bool:
     return finalizer in finalizers(obj)
 
 
@@ -220,12 +222,12 @@ def remove_finalizer(obj: Object, finalizer: str) -> bool:
 # --- conditions -------------------------------------------------------------------------------------------------
 
 
-def get_condition(obj: Object, condition_type: str) -> dict[str, Any] | None:
+def get_condition(obj: ReadOnlyObject, condition_type: str) -> dict[str, Any] | None:
     conditions: Iterable[dict[str, Any]] = (obj.get("status") or {}).get("conditions") or ()
     return next((c for c in conditions if c.get("type") == condition_type), None)
 
 
-def condition_is_true(obj: Object, condition_type: str) -> bool:
+def condition_is_true(obj: ReadOnlyObject, condition_type: str) -> bool:
     condition = get_condition(obj, condition_type)
     return condition is not None and condition.get("status") == "True"
 

@@ -6,7 +6,7 @@ A selector is compiled into a predicate once, because the scheduler applies it t
 from collections.abc import Callable, Mapping, Sequence
 
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 #: Takes a node's labels and its name.
 NodePredicate = Callable[[Mapping[str, str], str], bool]
@@ -16,13 +16,13 @@ _ValuePredicate = Callable[[str | None], bool]
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-def matches(pod_spec: Object, node: Object) -> bool:
+def matches(pod_spec: ReadOnlyObject, node: ReadOnlyObject) -> bool:
     """Return whether the Node satisfies the pod's ``nodeSelector`` and its required node affinity."""
     predicate = compile_required(pod_spec)
     return predicate is None or predicate(meta.labels(node), meta.name(node))
 
 
-def compile_required(pod_spec: Object) -> NodePredicate | None:
+def compile_required(pod_spec: ReadOnlyObject) -> NodePredicate | None:
     """Compile a pod's ``nodeSelector`` and required node affinity. Return None if it has neither."""
     node_affinity = (pod_spec.get("affinity") or {}).get("nodeAffinity") or {}
     required = node_affinity.get(_REQUIRED)

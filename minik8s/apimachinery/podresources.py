@@ -10,14 +10,14 @@ from functools import lru_cache
 from typing import Any, TypeVar
 
 from minik8s.apimachinery import quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.quantity import Quantity
 
 Amounts = dict[str, Quantity]
 N = TypeVar("N", int, Quantity)
 
 
-def aggregate_resources(spec: Object, resources_of: Callable[[Object], dict[str, N]]) -> dict[str, N]:
+def aggregate_resources(spec: ReadOnlyObject, resources_of: Callable[[Object], dict[str, N]]) -> dict[str, N]:
     """Return a pod's effective resources: the sum over its containers, or the peak during initialization if that is
     larger.
 

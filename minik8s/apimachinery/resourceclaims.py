@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 API_VERSION = "resource.k8s.io/v1"
 #: Protects a claim from deletion while devices are allocated to it.
@@ -19,7 +19,7 @@ class ClaimNotCreated(Exception):
     """The pod's ResourceClaim has not been created yet. The message is upstream's."""
 
 
-def names(pod: Object) -> Iterator[tuple[str, str, bool]]:
+def names(pod: ReadOnlyObject) -> Iterator[tuple[str, str, bool]]:
     """Yield (entry name, ResourceClaim name, whether the claim was generated from a template) for each entry of a pod's
     ``spec.resourceClaims``.
 
@@ -36,7 +36,7 @@ def names(pod: Object) -> Iterator[tuple[str, str, bool]]:
             yield entry["name"], generated_name, True
 
 
-def known_names(pod: Object) -> Iterator[str]:
+def known_names(pod: ReadOnlyObject) -> Iterator[str]:
     """Yield the names of the pod's ResourceClaims, skipping those not generated yet."""
     generated = (
         entry.get("resourceClaimName") for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ()
@@ -45,7 +45,7 @@ def known_names(pod: Object) -> Iterator[str]:
     return (name for name in (*named, *generated) if name)
 
 
-def not_for_pod(pod: Object, claim: Object) -> str:
+def not_for_pod(pod: ReadOnlyObject, claim: Object) -> str:
     """Return an error message if the pod does not own this generated claim, else ""."""
     if meta.is_controlled_by(claim, pod):
         return ""
@@ -63,11 +63,11 @@ def reserved_for(claim: Object) -> list[Object]:
     return consumers
 
 
-def is_reserved_for(pod: Object, claim: Object) -> bool:
+def is_reserved_for(pod: ReadOnlyObject, claim: Object) -> bool:
     return any(consumer["uid"] == meta.uid(pod) for consumer in reserved_for(claim))
 
 
-def consumer(pod: Object) -> Object:
+def consumer(pod: ReadOnlyObject) -> Object:
     """Build the ``status.reservedFor`` entry for a pod."""
     return {"resource": "pods", "name": meta.name(pod), "uid": meta.uid(pod)}
 

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 
-def tolerates(toleration: Object, key: str, value: str, effect: str) -> bool:
+def tolerates(toleration: ReadOnlyObject, key: str, value: str, effect: str) -> bool:
     """Report whether a toleration matches a taint. An empty effect or key matches all; the default operator is
     ``Equal``.
     """
@@ -17,7 +17,7 @@ def tolerates(toleration: Object, key: str, value: str, effect: str) -> bool:
     return operator == "Exists" or (operator == "Equal" and (toleration.get("value") or "") == value)
 
 
-def matching(tolerations: Iterable[Object], taint: Object) -> list[Object]:
+def matching(tolerations: Iterable[Object], taint: ReadOnlyObject) -> list[Object]:
     """Return the tolerations that tolerate a Node's ``taint``."""
     key = taint["key"]
     value = taint.get("value") or ""

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Mapping
 
 from minik8s.apimachinery import meta, nodeaffinity, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.selectors import Selector, from_label_selector
 
 #: On a claim: binding has completed. If its volume later disappears, the claim is Lost, not Pending.
@@ -31,7 +31,7 @@ def has_class(claim: Object) -> bool:
     return _CLASS_ANNOTATION in meta.annotations(claim) or claim["spec"].get("storageClassName") is not None
 
 
-def claims_of(pod: Object) -> dict[str, str]:
+def claims_of(pod: ReadOnlyObject) -> dict[str, str]:
     """Map the names of a pod's claim-backed volumes to their claim names."""
     claims = {}
     for volume in pod["spec"].get("volumes") or ():
@@ -47,7 +47,7 @@ def ephemeral_claim(pod: Object, volume: Object) -> str:
     return f"{meta.name(pod)}-{volume['name']}"
 
 
-def not_for_pod(pod: Object, claim: Object) -> str:
+def not_for_pod(pod: ReadOnlyObject, claim: Object) -> str:
     """Return an error message if the pod does not own this ephemeral volume's claim, else ""."""
     if meta.is_controlled_by(claim, pod):
         return ""

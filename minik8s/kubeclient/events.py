@@ -9,7 +9,7 @@ import contextlib
 import logging
 from collections import OrderedDict
 
-from minik8s.apimachinery.meta import Object, now_rfc3339
+from minik8s.apimachinery.meta import Object, ReadOnlyObject, now_rfc3339
 from minik8s.componentbase.tokenbucket import TokenBucket
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
@@ -61,7 +61,7 @@ class EventRecorder:
 
     def event(
         self,
-        obj: Object,
+        obj: ReadOnlyObject,
         type_: str,
         reason: str,
         message: str,

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.selectors import EQUALS, IN, Selector
 from minik8s.kubeclient.informer import Lister
 
@@ -35,7 +35,7 @@ def index_selectors(lister: Lister, required: Callable[[Object], Mapping[str, st
     lister.add_index(_SELECTOR, index_values)
 
 
-def may_select(lister: Lister, obj: Object) -> list[Object]:
+def may_select(lister: Lister, obj: ReadOnlyObject) -> list[Object]:
     """Return the objects in the namespace of ``obj`` whose selector may match it. The caller tests each."""
     if not lister.count():
         return []

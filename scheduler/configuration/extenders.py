@@ -249,7 +249,7 @@ def _read_file(file: Path | None) -> bytes:
     return file.read_bytes() if file is not None else b""
 
 
-def _feasible(pod: PodInfo, algorithm: Algorithm) -> dict[str, Object]:
+def _feasible(pod: PodInfo, algorithm: Algorithm) -> dict[str, Any]:
     try:
         return {info.name: info.node for info in algorithm.feasible(pod) if info.node is not None}
     except Exception:  # the scheduling cycle that follows hits the same error and reports it

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from minik8s.apimachinery import nodeaffinity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import nodeaffinity, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional
 from minik8s.scheduler.node import NodeInfo
@@ -27,17 +27,17 @@ def node_selector_matcher(selector: Object) -> Matcher:
     return _on_node_info(nodeaffinity.compile_selector(selector))
 
 
-def _required(affinity: Object | None) -> Object | None:
+def _required(affinity: ReadOnlyObject | None) -> Object | None:
     return (affinity or {}).get("requiredDuringSchedulingIgnoredDuringExecution")
 
 
-def required_matcher(spec: Object) -> Matcher | None:
+def required_matcher(spec: v1.PodSpec) -> Matcher | None:
     """Return a node predicate for the pod's ``nodeSelector`` and required node affinity, or None if it has neither."""
     predicate = nodeaffinity.compile_required(spec)
     return None if predicate is None else _on_node_info(predicate)
 
 
-def named_nodes(affinity: Object | None) -> set[str] | None:
+def named_nodes(affinity: ReadOnlyObject | None) -> set[str] | None:
     """Return the node names to which a required affinity restricts the pod (as for daemon pods), or None if it does
     not.
     """
@@ -100,7 +100,7 @@ class NodeAffinity(Plugin):
         return (self._added is None or self._added(new)) and (pod_matcher is None or pod_matcher(new))
 
 
-def _preferred(affinity: Object | None) -> list[tuple[int, Matcher]]:
+def _preferred(affinity: ReadOnlyObject | None) -> list[tuple[int, Matcher]]:
     """Return the weight and the node predicate of each preferred term."""
     terms = (affinity or {}).get("preferredDuringSchedulingIgnoredDuringExecution") or ()
     return [

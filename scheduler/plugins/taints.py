@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.tolerations import tolerates
 from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional_reversed
@@ -14,11 +14,11 @@ _NAME = "TaintToleration"
 _HARD = ("NoSchedule", "NoExecute")
 
 
-def tolerated(tolerations: Sequence[Object], taint: Taint) -> bool:
+def tolerated(tolerations: Sequence[ReadOnlyObject], taint: Taint) -> bool:
     return any(tolerates(toleration, *taint) for toleration in tolerations)
 
 
-def untolerated(taints: Sequence[Taint], tolerations: Sequence[Object]) -> Taint | None:
+def untolerated(taints: Sequence[Taint], tolerations: Sequence[ReadOnlyObject]) -> Taint | None:
     """Return the first NoSchedule or NoExecute taint that none of the tolerations matches, or None."""
     for taint in taints:
         if taint[2] in _HARD and not tolerated(tolerations, taint):

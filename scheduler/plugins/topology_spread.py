@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 import orjson
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.selectors import Requirement, Selector, from_label_selector
 from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
@@ -60,7 +60,7 @@ class Constraint:
         self.honor_taints = False
 
     @classmethod
-    def of_pod(cls, pod: PodInfo, spec: Object) -> "Constraint":
+    def of_pod(cls, pod: PodInfo, spec: ReadOnlyObject) -> "Constraint":
         selector = from_label_selector(spec.get("labelSelector"))
         label_keys = [key for key in spec.get("matchLabelKeys") or () if key in pod.labels]
         if label_keys and spec.get("labelSelector") is not None:
