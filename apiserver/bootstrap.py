@@ -144,6 +144,7 @@ async def _ensure_kubernetes_service(context: Context) -> None:
     options = context.options
     cidrs = [cidr.strip() for cidr in options.service_cluster_ip_range.split(",")]
     network = ipaddress.ip_network(cidrs[0])
+    port = options.advertise_port or options.secure_port
     service = {
         "apiVersion": "v1",
         "kind": "Service",
@@ -157,7 +158,7 @@ async def _ensure_kubernetes_service(context: Context) -> None:
             "clusterIP": str(network[1]),
             "clusterIPs": [str(network[1])],
             "sessionAffinity": "None",
-            "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": options.secure_port}],
+            "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": port}],
         },
     }
     await ensure(endpoint_of(context, "", "services"), service)
@@ -287,6 +288,7 @@ class _LeaseEndpointReconciler:
         self._context = context
         self._authentication_info = authentication_info
         self._lease = 0
+        self._port = context.options.advertise_port or context.options.secure_port
 
     async def maintain(self) -> None:
         try:
@@ -336,10 +338,9 @@ class _LeaseEndpointReconciler:
         await _create_or_update(self._context, "discovery.k8s.io", "endpointslices", self._slice(addresses))
 
     def _endpoints(self, addresses: list[str]) -> Object:
-        port = self._context.options.secure_port
         subset = {
             "addresses": [{"ip": ip} for ip in addresses],
-            "ports": [{"name": "https", "port": port, "protocol": "TCP"}],
+            "ports": [{"name": "https", "port": self._port, "protocol": "TCP"}],
         }
         labels = {"endpointslice.kubernetes.io/skip-mirror": "true"}
         return {
@@ -350,7 +351,6 @@ class _LeaseEndpointReconciler:
         }
 
     def _slice(self, addresses: list[str]) -> Object:
-        port = self._context.options.secure_port
         return {
             "apiVersion": "discovery.k8s.io/v1",
             "kind": "EndpointSlice",
@@ -361,7 +361,7 @@ class _LeaseEndpointReconciler:
             },
             "addressType": family_of(addresses[0]),
             "endpoints": [{"addresses": [ip], "conditions": {"ready": True}} for ip in addresses],
-            "ports": [{"name": "https", "port": port, "protocol": "TCP"}],
+            "ports": [{"name": "https", "port": self._port, "protocol": "TCP"}],
         }
 
 

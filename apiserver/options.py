@@ -34,6 +34,7 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
     advertise_address: str = flag(
         "", "address at which the cluster reaches this server (default: an address of this host)"
     )
+    advertise_port: int = flag(0, "port at which the cluster reaches this server, if not --secure-port")
     tls_cert_file: str = flag("", "the serving certificate; required without --cert-dir")
     tls_private_key_file: str = flag("", "key of the serving certificate")
     cert_dir: str = flag("", "directory with apiserver.crt and apiserver.key, which are generated if both are missing")

@@ -45,6 +45,9 @@ def stopped(states: dict[str, str]) -> dict[str, str]:
 
 def has_api(states: dict[str, str]) -> bool:
     """Return whether an API server and a majority of the store's members run, or nothing is known about them."""
+    states = dict(states)
+    if states.pop("apiserver-lb", "running") != "running":
+        return False
     servers = [state == "running" for name, state in states.items() if name.startswith("apiserver")]
     members = [state == "running" for name, state in states.items() if name.startswith("etcd")]
     if list(states) == ["disk"]:  # it is full, and nothing runs

@@ -7,7 +7,7 @@ Writes are retried only if they were certainly not applied: the request never le
 rejected it before proposing it. Otherwise they raise ``Unavailable`` or ``DeadlineExceeded`` with ``maybe_applied``
 set, and the caller decides.
 
-The client stays with an endpoint until it fails, and refuses one that belongs to another store (see ``_identity``).
+The client stays with an endpoint until it fails or stalls (``_stalls``), and refuses other stores (``_identity``).
 """
 
 import asyncio
@@ -19,6 +19,7 @@ from typing import Any
 from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft import environment
 from minik8s.etcd_raft.client._identity import StoreIdentity
+from minik8s.etcd_raft.client._stalls import StallDetector
 from minik8s.etcd_raft.client.connection import Connection, Stream, open_channel
 from minik8s.etcd_raft.client.errors import DeadlineExceeded, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import (
@@ -68,6 +69,7 @@ class EtcdClient:
             Connection(endpoint, ca, cert, key, partial(self._identity.verify, endpoint)) for endpoint in endpoints
         ]
         self._current = 0
+        self._stalls = StallDetector(self._connections, lambda: self.connection)
         self._watches: WatchStream | None = None
 
     async def __aenter__(self) -> "EtcdClient":
@@ -77,6 +79,7 @@ class EtcdClient:
         await self.close()
 
     async def close(self) -> None:
+        await self._stalls.close()
         if self._watches is not None:
             await self._watches.close()
             self._watches = None
@@ -277,14 +280,12 @@ class EtcdClient:
         retries = 0
         while True:
             connection = self.connection
+            self._stalls.call_began()
             try:
                 if stream:
                     return await _stream_once(connection, path, data, remaining)
                 return await connection.unary(path, data, remaining)
             except EtcdError as error:
-                is_unreachable = isinstance(error, DeadlineExceeded) and not error.maybe_applied
-                if is_unreachable:
-                    self.leave(connection)
                 can_skip_learner = error.details == _NOT_FOR_LEARNERS and len(self._connections) > 1
                 if not isinstance(error, Unavailable) and not can_skip_learner:
                     raise
@@ -296,6 +297,8 @@ class EtcdClient:
                 if remaining <= 0:
                     error.maybe_applied = error.maybe_applied and not repeatable
                     raise
+            finally:
+                self._stalls.call_ended()
             await asyncio.sleep(pause)
             retries += 1
 

@@ -62,6 +62,10 @@ class Connection:
         except RpcError as error:
             raise _translated(error) from None
 
+    def abort(self) -> None:
+        """Fail all calls and streams with ``Unavailable``. The next call connects again."""
+        self._channel.abort()
+
     async def close(self) -> None:
         await self._channel.close()
 

@@ -330,6 +330,10 @@ class ClientConnection(Connection):
         self._lost_reason = f"the server broke the protocol: {error}"
         super().fail(error)
 
+    def abort(self, reason: str) -> None:
+        self._lost_reason = reason
+        self._transport.abort()
+
     def _release_waiting(self) -> None:
         waiting = self._waiting
         self._waiting = deque()
@@ -372,8 +376,7 @@ class ClientConnection(Connection):
         if self.closed or not self.streams:
             return
         if self._pinged_at is not None and self.last_received < self._pinged_at:
-            self._lost_reason = "keepalive watchdog timeout"
-            self._transport.abort()
+            self.abort("keepalive watchdog timeout")
             return
         now = self.loop.time()
         idle_seconds = now - self.last_received
@@ -504,6 +507,8 @@ class Channel:
             self._connecting.add_done_callback(self._dialled)
         dialling = self._connecting
         await asyncio.wait((dialling,))  # from Python 3.14 on, shield() logs a failure once its caller has left
+        if dialling.cancelled() and not self._closed:
+            raise RpcError(Code.UNAVAILABLE, f"{self.address} does not answer", unsent=True)
         return dialling.result()
 
     def _dialled(self, task: "asyncio.Task[ClientConnection]") -> None:
@@ -554,6 +559,13 @@ class Channel:
             path = f"\0{self._socket[1:]}" if self._socket.startswith("@") else self._socket
             return (await loop.create_unix_connection(protocol_factory, path))[1]
         return (await loop.create_connection(protocol_factory, self._host, self._port, ssl=context))[1]
+
+    def abort(self) -> None:
+        """Drop the connections to a silent server, and any attempt to connect."""
+        if self._connecting is not None:
+            self._connecting.cancel()
+        for connection in list(self._open):
+            connection.abort("the server does not answer")
 
     async def close(self) -> None:
         self._closed = True

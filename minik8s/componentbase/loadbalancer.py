@@ -20,6 +20,7 @@ from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.host import system
 from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.connection import handed_over, listen
 from minik8s.componentbase.net.httpstream import Connection, HttpError, Location
 from minik8s.componentbase.options import Logging
 
@@ -82,12 +83,16 @@ class _LoadBalancer:
         self._clients: set[asyncio.Task[None]] = set()
 
     async def run(self) -> None:
-        options = self._options
-        server = await asyncio.start_server(self._accept, options.bind_address, options.port, backlog=_BACKLOG)
+        listeners = handed_over()
+        address = (self._options.bind_address, self._options.port)
+        if address not in [listener.getsockname()[:2] for listener in listeners]:
+            listeners.append(listen(*address))
+        servers = [await asyncio.start_server(self._accept, sock=each, backlog=_BACKLOG) for each in listeners]
         try:
             await process.first_failure(*map(self._monitor, self._backends))
         finally:
-            server.close()
+            for server in servers:
+                server.close()
             for task in self._clients:
                 task.cancel()
             await asyncio.gather(*self._clients, return_exceptions=True)

@@ -64,19 +64,31 @@ def test_the_cluster_recovers_after_any_one_process_is_killed(cluster: Cluster, 
         assert seen == before[name], f"the container of {name} was restarted"
 
 
-def test_writes_continue_after_the_leader_of_three_store_members_is_killed(mine: Running) -> None:
-    mine.up("--etcd", "3", "--apiservers", "2")
-    for number in range(3):
-        # Each member is killed once, so the leader is among them.
-        name = f"etcd-{number}"
-        killed = mine.record(name)
-        killed.kill(signal.SIGKILL)
-        eventually(
-            lambda number=number: (
-                mine.kubectl_run(*APPLY, stdin=config_map(f"after-{number}"), check=False).returncode == 0
-            ),
-            f"a write after {name} was killed",
-            20,
-        )
+def test_a_replicated_control_plane_outlives_any_one_replica(mine: Running) -> None:
+    def write(name: str) -> None:
+        eventually(lambda: mine.kubectl(*APPLY, stdin=config_map(name)), f"the write {name}", 60)
+
+    def heartbeat() -> str:
+        return mine.get("lease", "node-1", "--namespace=kube-node-lease")["spec"]["renewTime"]
+
+    mine.up("--etcd", "3")
+    port = mine.spec.port("apiserver-0")
+    mine.up("--apiservers", "2")
+    assert f":{port}" in mine.home.kubeconfig.read_text()
+    members = mine.spec.members
+    for name in members:  # each is killed once, so the leader is among them
+        mine.record(name).kill(signal.SIGKILL)
+        write(f"after-{name}")
         eventually(mine.healthy, f"{name} is back", 60)
-    assert {f"after-{n}" for n in range(3)} <= {c["metadata"]["name"] for c in mine.get("configmaps")["items"]}
+    for name in ("etcd-0", "apiserver-0", "apiserver-1"):
+        mine.record(name).kill(signal.SIGSTOP)  # a killed one would be restarted
+        try:
+            write(f"without-{name}")
+            if name == "apiserver-0":
+                before = eventually(heartbeat, "the node's lease")
+                eventually(lambda before=before: heartbeat() != before, "the node renews its lease", 60)
+        finally:
+            mine.record(name).kill(signal.SIGCONT)
+    eventually(mine.healthy, "all are back", 60)
+    assert mine.get("endpointslice", "kubernetes")["ports"][0]["port"] == port
+    assert {f"after-{name}" for name in members} <= {c["metadata"]["name"] for c in mine.get("configmaps")["items"]}

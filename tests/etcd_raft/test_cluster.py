@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import signal
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -263,3 +264,12 @@ async def test_a_member_is_added_as_a_learner_promoted_and_removed(three: Cluste
         await eventually_async(ended, "the removed member ends")
         await client.put(b"after", b"1")
         assert len(await client.member_list()) == 3
+
+
+async def test_clients_leave_a_paused_member_without_waiting_for_keepalive(three: ClusterProcesses, caplog) -> None:
+    await three.ready()
+    async with three.client(timeout=60) as connected, three.client(timeout=60) as new:
+        await connected.get(b"key")
+        three.members[0].signal(signal.SIGSTOP)
+        await asyncio.gather(connected.get(b"key"), new.get(b"key"))
+    assert caplog.text.count(f"{three.urls[0]} does not answer") >= 2

@@ -6,7 +6,7 @@ from minik8s.cluster.operations import _relocation
 from minik8s.cluster.operations._options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home, machine_lock
-from minik8s.cluster.state.spec import Spec, others
+from minik8s.cluster.state.spec import LOAD_BALANCER, Spec, others
 
 
 def allocate_network(
@@ -91,7 +91,8 @@ def _allocate_port(
     progress: Progress,
 ) -> None:
     """Give the endpoint the port that the user requested, else its stored one, else the preferred or a free one."""
-    process = endpoint.partition("/")[0]
+    is_balanced = endpoint == "apiserver-0" and LOAD_BALANCER in running
+    process = LOAD_BALANCER if is_balanced else endpoint.partition("/")[0]
     stored = spec.ports.get(endpoint)
     if process in running and stored:
         if requested and requested != stored:

@@ -45,7 +45,9 @@ class FaultClient:
                 "run pytest with --mk8s-faults, or create it as Cluster(faults=True)"
             )
         config = Config.from_kubeconfig(str(home.own_kubeconfig))
-        self._configs = [config._replace(server=spec.api_url(number)) for number in range(spec.apiservers)]
+        self._configs = [
+            config._replace(server=f"https://127.0.0.1:{spec.api_port_of(name)}") for name in spec.api_names
+        ]
 
     async def configure(
         self,

@@ -15,7 +15,7 @@ from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.processes.health import HealthClient, memory
 from minik8s.cluster.state import disk, pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 from minik8s.componentbase.host import system
 
 _TIMEOUT = 10.0
@@ -113,7 +113,7 @@ async def collect(home: Home) -> Status:
     processes = planned.processes + [process for process in planned.on_demand if process.name in records]
     health = await _probe(home, processes, report)
 
-    if spec.api_names[0] not in report.paused:
+    if LOAD_BALANCER not in report.paused and not set(spec.api_names) <= set(report.paused):
         report.nodes = await _nodes(home, report)
     if spec.node_names and not report.nodes and not report.problems:
         report.problems.append("no node has registered")

@@ -6,7 +6,7 @@ from minik8s.cluster.planning import federation
 from minik8s.cluster.planning.parts import API, REST, Identity, Plan, Process, Request
 from minik8s.cluster.planning.plan import flags_of, plan
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 
 #: The network namespace of the ingress controller and the cloud provider.
 GATEWAY = "gateway-0"
@@ -60,7 +60,19 @@ def _core_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster.planning._upstream import plan as upstream
 
         upstream.apply(cluster_plan, spec, home)
+    if spec.has_load_balancer:
+        _add_load_balancer(cluster_plan, spec)
     return cluster_plan
+
+
+def _add_load_balancer(cluster_plan: Plan, spec: Spec) -> None:
+    """Insert the load balancer after the API servers. It binds the address that they are configured to bind."""
+    servers = [process for process in cluster_plan.processes if process.name in spec.api_names]
+    *_, bind_flag = (flag for flag in servers[0].flags if flag.startswith("--bind-address="))
+    backends = ",".join(f"127.0.0.1:{spec.api_port_of(name)}" for name in spec.api_names)
+    flags = (bind_flag, *flags_of(port=spec.api_port_of(LOAD_BALANCER), servers=backends))
+    balancer = Process(LOAD_BALANCER, "minik8s.componentbase.loadbalancer", flags, API, spec.api_url() + "/readyz")
+    cluster_plan.processes.insert(cluster_plan.processes.index(servers[-1]) + 1, balancer)
 
 
 def pool(spec: Spec, number: int) -> str:
@@ -172,7 +184,8 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
         if process.name == "published":  # keep the configured port mappings
             publish_flag = next(flag for flag in process.flags if flag.startswith("--publish="))
             forwards.insert(0, publish_flag.removeprefix("--publish="))
-        listens = f"{address}:{spec.port(process.name)}" if process.name in spec.api_names else ""
+        serves_api = process.name in (*spec.api_names, LOAD_BALANCER)
+        listens = f"{address}:{spec.api_port_of(process.name)}" if serves_api else ""
         plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)
     flags += flags_of(publish=",".join(filter(None, forwards)))
     readyz = f"http://127.0.0.1:{health}/readyz"

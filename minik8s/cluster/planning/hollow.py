@@ -56,8 +56,8 @@ def add_processes(plan: Plan, spec: Spec, home: Home) -> None:
         Request("hollow-kubelet", _USER, organizations=("system:nodes",), client=True),
         Request("hollow-kubelet-server", "hollow-kubelet", sans=("127.0.0.1",), server=True),
     ]
-    for index, (name, numbers) in enumerate(spec.hollow_processes.items()):
-        plan.identities.append(Identity(name, _USER, "hollow-kubelet", spec.api_url(index)))
+    for name, numbers in spec.hollow_processes.items():
+        plan.identities.append(Identity(name, _USER, "hollow-kubelet", spec.api_url()))
         flags = {
             **spec.settings["hollow"],
             "nodes": len(numbers),

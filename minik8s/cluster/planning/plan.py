@@ -5,7 +5,7 @@ Each process could also be started by hand with its ``Process.command``.
 
 from minik8s.cluster.planning.parts import API, REST, STORE, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP, Spec
+from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP, LOAD_BALANCER, Spec
 
 
 def plan(spec: Spec, home: Home) -> Plan:
@@ -88,7 +88,7 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
     flags = flags_of(
         **etcd_flags,
         bind_address="0.0.0.0" if spec.bridged else "127.0.0.1",
-        secure_port=spec.port(name),
+        secure_port=spec.api_port_of(name),
         advertise_address=spec.host_address,
         tls_cert_file=pki / "apiserver.crt",
         tls_private_key_file=pki / "apiserver.key",
@@ -119,7 +119,12 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
         flags += flags_of(enable_dashboard="false")
     if spec.settings.get("fault-injection"):
         flags += flags_of(enable_fault_injection="true")
-    result.processes.append(Process(name, "minik8s.apiserver", flags, API, spec.api_url(number) + "/readyz"))
+    if "," in str(etcd_flags["etcd_servers"]):
+        flags += flags_of(etcd_cluster_id_file=pki / "etcd-cluster-id")
+    if spec.has_load_balancer:
+        flags += flags_of(advertise_port=spec.api_port_of(LOAD_BALANCER))
+    readyz = f"https://127.0.0.1:{spec.api_port_of(name)}/readyz"
+    result.processes.append(Process(name, "minik8s.apiserver", flags, API, readyz))
 
 
 def api_sans(spec: Spec) -> tuple[str, ...]:
@@ -153,8 +158,7 @@ def _add_controllers(result: Plan, spec: Spec, home: Home) -> None:
         Request("controller-manager", user, client=True),
         Request("controller-manager-server", "kube-controller-manager", sans=("localhost", "127.0.0.1"), server=True),
     ]
-    # The last API server, so that with several of them the two busiest clients do not share one.
-    result.identities.append(Identity("controllers", user, "controller-manager", spec.api_url(spec.apiservers - 1)))
+    result.identities.append(Identity("controllers", user, "controller-manager", spec.api_url()))
     flags = flags_of(
         kubeconfig=home.kubeconfigs / "controllers",
         leader_elect="true",
@@ -188,7 +192,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
     address = spec.node_address(node)
     addresses = (address, spec.node_address6(node)) if spec.dual else (address,)
     namespace = spec.namespace(node) if spec.bridged else ""
-    server = spec.api_url(number, host=spec.host_address)
+    server = spec.api_url(host=spec.host_address)
     result.certificates += [
         Request(f"kubelet-{node}", f"system:node:{node}", organizations=("system:nodes",), client=True),
         Request(f"kubelet-{node}-server", f"system:node:{node}", ("system:nodes",), (node, *addresses), server=True),

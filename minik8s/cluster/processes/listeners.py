@@ -16,7 +16,7 @@ from minik8s.componentbase.net.connection import listen
 ABOVE = 100
 _FIRST_DESCRIPTOR = 3
 #: Components that accept passed sockets. All others open their own.
-_SOCKET_ACTIVATED = ("minik8s.apiserver",)
+_SOCKET_ACTIVATED = ("minik8s.apiserver", "minik8s.componentbase.loadbalancer")
 
 
 def hand_over(module: str, address: str, predecessor: int) -> None:

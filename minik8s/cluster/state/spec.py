@@ -32,6 +32,11 @@ RUNTIMES = {
     "containerd": "unix://{home}/containerd/cri.sock",
 }
 
+#: The process in front of several API servers. It takes the port ``apiserver-0``, which kubeconfigs name.
+LOAD_BALANCER = "apiserver-lb"
+#: The endpoint on which the first API server listens then.
+_FIRST_BACKEND = "apiserver-0/backend"
+
 _ONE_YEAR = 365 * 86_400
 #: Subnets 10.64.0.0/16 to 10.95.0.0/16: the next one belongs to Services.
 SLOTS = 32
@@ -337,6 +342,8 @@ class Spec:
             ports[f"{member}/metrics"] = 2381 + 100 * number
         for number, name in enumerate(self.api_names):
             ports[name] = 6443 + number
+        if self.apiservers > 1:
+            ports[_FIRST_BACKEND] = 6442
         ports |= {"scheduler": 10259, "controllers": 10257, "published": 10255}
         ports |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
         if "controllers" in self.settings.get("upstream", {}):
@@ -362,6 +369,17 @@ class Spec:
 
     def port(self, endpoint: str) -> int:
         return self.ports[endpoint]
+
+    @property
+    def has_load_balancer(self) -> bool:
+        """Whether :data:`LOAD_BALANCER` runs. A cluster of an earlier release gets it with its next ``up``."""
+        return _FIRST_BACKEND in self.ports
+
+    def api_port_of(self, process: str) -> int:
+        """Return the port on which an API server or the load balancer listens."""
+        if process == LOAD_BALANCER:
+            return self.port("apiserver-0")
+        return self.ports.get(f"{process}/backend") or self.port(process)
 
     def api_url(self, number: int = 0, *, host: str = "127.0.0.1") -> str:
         return f"https://{host}:{self.port(f'apiserver-{number % self.apiservers}')}"

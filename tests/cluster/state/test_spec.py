@@ -130,7 +130,7 @@ def test_the_plan_includes_every_certificate_that_a_process_uses() -> None:
     for process in planned.processes + planned.on_demand:
         for flag in process.flags:
             value = flag.partition("=")[2]
-            if value.startswith(str(home.pki)):
+            if value.startswith(str(home.pki)) and not value.endswith("etcd-cluster-id"):
                 assert value.rpartition(".")[0] in made, f"{process.name} {flag}"
     kubeconfigs = {str(home.kubeconfigs / i.file) for i in planned.identities}
     for process in planned.processes + planned.on_demand:

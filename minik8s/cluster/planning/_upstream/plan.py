@@ -14,11 +14,13 @@ from minik8s.cluster.state.spec import Spec
 #: The flags that the plan gives our components, and that upstream's lack.
 _ONLY_OURS = {
     "apiserver": (
+        "advertise-port",
         "cluster-dns",
         "default-storage-class",
         "default-ingress-class",
         "enable-dashboard",
         "enable-resource-metrics",
+        "etcd-cluster-id-file",
     ),
     "kubelet": ("cluster-cidr",),
     "proxy": ("cluster-dns", "cluster-domain", "host-address", "pod-bridge-interface"),
