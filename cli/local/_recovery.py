@@ -61,6 +61,8 @@ def delete(argv: list[str]) -> int:
 
 def _run(command: Callable[[Any], None], options: argparse.Namespace) -> int:
     signal.signal(signal.SIGTERM, interrupt)  # so that partial files are removed
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
+        signal.signal(signal.SIGHUP, interrupt)
     try:
         command(options)
     except BrokenPipeError:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from typing import TYPE_CHECKING
 
@@ -10,6 +11,7 @@ from minik8s.cli.local.lifecycle import Parser
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless
+from minik8s.cluster.operations import orphans
 from minik8s.cluster.state.spec import RUNTIMES, Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
@@ -49,6 +51,8 @@ def main(argv: list[str]) -> int:
         for line in finding.lines():
             print(f"         {line}")
 
+    _print_orphans()
+
     findings = [finding for _, finding in results if finding]
     fatal = any(finding.fatal for finding in findings)
     if fatal:
@@ -57,6 +61,17 @@ def main(argv: list[str]) -> int:
         summary = "will run with less" if findings else "has all that it needs"
     print(f"\nmk8s up{'' if system.LINUX else ' --hollow-nodes 1'} {summary} here")
     return int(fatal or (options.strict and bool(findings)))
+
+
+def _print_orphans() -> None:
+    """Name what deleted clusters have left. It does not hinder a new one, so it does not count as a warning."""
+    for orphan in orphans.find().values():
+        home = orphan.home
+        pids = sorted({record.pid for _, record in orphan.processes})
+        print(f"note     the cluster in {home.path} was deleted without mk8s down")
+        print(f"         its processes: {' '.join(map(str, pids)) or 'none'}")
+        print(f"         its network namespaces: {' '.join(orphan.namespaces()) or 'none'}")
+        print(f"         fix: MK8S_HOME={shlex.quote(str(home.path.parent))} mk8s down --name {home.name}")
 
 
 def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:

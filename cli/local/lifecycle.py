@@ -146,6 +146,7 @@ def _add_cluster_flags(parser: Parser) -> None:
         help="run this upstream binary as apiserver, scheduler, controllers, kubelet or proxy, or on one node as "
         "kubelet-NODE or proxy-NODE; an empty PATH selects minik8s's own again",
     )
+    parser.add_argument("--subnet", metavar="CIDR", help="the /16 of nodes and pods (default: 10.64.0.0/16 if free)")
     parser.add_argument("--api-port", type=int, metavar="PORT", help="port of the API server (default: 6443 if free)")
     parser.add_argument(
         "-f",
@@ -201,6 +202,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         hollow_nodes=getattr(options, "hollow_nodes", None),
         upstream=up_config.upstream(options),
         layout=getattr(options, "layout", None),
+        subnet=getattr(options, "subnet", None),
     )
 
 
@@ -336,12 +338,13 @@ def down(argv: list[str]) -> int:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cli.local import joined_node, up_config
     from minik8s.cluster.operations.down import down as take_down
+    from minik8s.cluster.state import inventory
 
     try:
         named = options.name
         options.name = selection.cluster(named, also_stopped=options.purge)
         home = Home(options.name)
-        existed = os.path.exists(home.path)
+        existed = inventory.is_cluster(home)
         if not (existed and options.purge):
             _refuse_if_elsewhere(home, named, "down --purge" if options.purge else "down")
         if not options.keep_boot:
@@ -356,9 +359,10 @@ def down(argv: list[str]) -> int:
         return report(error)
 
     if not existed:
-        print(f"there is no cluster {options.name}: nothing to do")
+        print(f"there is no cluster {options.name}" + (" any more" if was_running else ": nothing to do"))
     elif options.purge:
-        print(f"cluster {options.name} is gone, its data too", flush=True)
+        data = "; what is yours is kept" if os.path.exists(home.path) else ", its data too"
+        print(f"cluster {options.name} is gone{data}", flush=True)
         if warning:
             print(warning, file=sys.stderr)
     else:

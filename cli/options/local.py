@@ -22,6 +22,7 @@ class ClusterFlags(Protocol):
     hollow_memory_usage: str | None
     hollow_taint: str | None
     etcd: int | str | None
+    subnet: str | None
     etcd_cafile: str | None
     etcd_certfile: str | None
     etcd_keyfile: str | None

@@ -132,13 +132,19 @@ async def _load_network_config(spec: Spec, home: Home, client: "Client") -> dict
     subnet = ipv4_network(config.get("nodes"))
     pods = ipv4_network(config.get("pods"))
     slots = {f"10.{64 + slot}.0.0/16": slot for slot in range(SLOTS)}
+    if config.get("slot") in map(str, range(SLOTS)) and str(subnet).endswith("/16"):  # one that the user chose
+        slots[str(subnet)] = int(config["slot"])
+        spec.settings["subnet"] = str(subnet)
     pods_are_in_subnet = subnet is not None and pods is not None and pods.subnet_of(subnet)
     if str(subnet) not in slots or not pods_are_in_subnet or not ipv4(config.get("dns")):
         raise ClusterError("the cluster's network ConfigMap is invalid")
 
     spec.slot = slots[str(subnet)]
     reserved = {other.slot for other in others(home)}
-    if spec.slot not in network.free_slots(reserved, str(home.path)):
+    owner = str(home.path)
+    if spec.slot not in network.unused_slots(reserved, owner) or network.clash(
+        spec.subnet, network.foreign_routes(owner)
+    ):
         raise ClusterError(
             f"the cluster's network {subnet} is already in use on this machine, perhaps by another cluster"
         )

@@ -95,6 +95,8 @@ def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]
         "services": SERVICE_CIDR,
         "dns": spec.dns_address,
     }
+    if "subnet" in spec.settings:
+        network_config["slot"] = str(spec.slot)
     if address := spec.settings.get("store"):
         network_config["store"] = f"https://{address}:{spec.port(f'{spec.members[0]}/client')}"
     if spec.settings.get("wireguard"):

@@ -1,12 +1,17 @@
 """Allocates a cluster's subnet and ports, which all clusters on a host compete for, and creates its network."""
 
+from ipaddress import IPv4Network
+
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.operations import _relocation
 from minik8s.cluster.operations._options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home, machine_lock
-from minik8s.cluster.state.spec import LOAD_BALANCER, Spec, others
+from minik8s.cluster.state.spec import LOAD_BALANCER, SERVICE_CIDR, Spec, others
+
+_PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15")
+_EXAMPLE = "172.30.0.0/16"
 
 
 def allocate_network(
@@ -21,7 +26,7 @@ def allocate_network(
         neighbours = [*others(home), *filter(None, [_relocation.original_spec(home)])]
         stored_addresses = _addresses_in_store(spec)
         if has_host_bridge:
-            _allocate_subnet(spec, home, neighbours, running, progress)
+            _allocate_subnet(spec, home, neighbours, running, options, progress)
         taken = reservations.ports(supervisor_pid) | {port for other in neighbours for port in other.ports.values()}
         _allocate_ports(spec, taken, running, options, progress)
         if home.exists() and _addresses_in_store(spec) != stored_addresses:
@@ -39,31 +44,76 @@ def allocate_network(
         network.ensure(spec, str(home.path))
 
 
-def _addresses_in_store(spec: Spec) -> tuple[int, list[int | None]]:
-    """Return the subnet's number, which is in the stored objects, and the ports by which members know each other."""
-    return spec.slot, [spec.ports.get(f"{member}/peer") for member in spec.members if spec.etcd > 1]
+def _addresses_in_store(spec: Spec) -> tuple[int, str, list[int | None]]:
+    """Return the subnets, which are in the stored objects, and the ports by which members know each other."""
+    return spec.slot, spec.subnet, [spec.ports.get(f"{member}/peer") for member in spec.members if spec.etcd > 1]
 
 
-def _allocate_subnet(spec: Spec, home: Home, neighbours: list[Spec], running: set[str], progress: Progress) -> None:
-    """Give a new cluster a subnet, and a stopped one another if its own is taken."""
+def _allocate_subnet(
+    spec: Spec, home: Home, neighbours: list[Spec], running: set[str], options: UpOptions, progress: Progress
+) -> None:
+    """Give a cluster the subnet that the user chose, a new one a free subnet, and a stopped one another on a clash."""
+    owner = str(home.path)
+    routes = network.foreign_routes(owner)
+    previous = spec.subnet
+    is_changed = options.subnet not in (None, previous)
     can_renumber = not running and spec.members and "machines" not in spec.settings
     if home.exists() and not can_renumber:
+        if is_changed:
+            remedy = "take it down first" if running else "create another cluster"
+            raise ClusterError(f"cluster {home.name} has the subnet {previous}; to change that, {remedy}")
+        if not running and (route := network.clash(previous, routes)):
+            progress.note(f"subnet {previous} overlaps {route}, and this cluster cannot change it")
         return
-    is_established = home.exists() and not _relocation.is_pending(home)
-    if is_established and not network.is_taken(spec, str(home.path)):
+    is_established = home.exists() and not _relocation.is_pending(home) and not network.is_taken(spec, owner)
+    if is_established and not is_changed and not network.clash(previous, routes):
         return
-    network.release(str(home.path))
-    free = network.free_slots({other.slot for other in neighbours}, str(home.path))
-    if not free:
+
+    def user_of(subnet: str) -> str:
+        names = [other.name for other in neighbours if other.subnet == subnet]
+        return f"cluster {names[0]}" if names else network.clash(subnet, routes)
+
+    if options.subnet and (user := user_of(options.subnet)):
+        raise ClusterError(f"--subnet {options.subnet} overlaps {user}: choose another")
+    keeps_choice = "subnet" in spec.settings and not user_of(previous)
+    chosen = options.subnet or (previous if keeps_choice else "")
+    slots = network.unused_slots({other.slot for other in neighbours}, owner)
+    if not slots:
         raise ClusterError("every subnet from 10.64.0.0/16 to 10.95.0.0/16 is in use; take a cluster down first")
+    free = [slot for slot in slots if chosen or not user_of(f"10.{64 + slot}.0.0/16")]
+    if not free:
+        user = user_of(f"10.{64 + slots[0]}.0.0/16")
+        problem = f"{user} leaves no subnet from 10.64.0.0/16 to 10.95.0.0/16: use another, as in --subnet {_EXAMPLE}"
+        if not is_established:
+            raise ClusterError(problem)
+        progress.note(f"this cluster keeps {previous} and hides those addresses, because {problem}")
+        return
+
+    if is_established:
+        network.remove(spec, owner)  # what a crash left has the previous addresses
+    network.release(owner)
     reserved = network.reserved_slots()
     candidates = [slot for slot in free if slot not in reserved] or free
-    if not home.exists():
+    if not home.exists() or spec.slot not in candidates:
         spec.slot = candidates[0]
-    elif spec.slot not in candidates:
-        subnet = spec.subnet
-        spec.slot = candidates[0]
-        progress.note(f"subnet {subnet} is in use: this cluster gets {spec.subnet}")
+    spec.settings.pop("subnet", None)
+    if chosen:
+        spec.settings["subnet"] = chosen
+    elif home.exists() and spec.subnet != previous:
+        user = user_of(previous) or "another cluster"
+        progress.note(f"subnet {previous} is in use by {user}: this cluster gets {spec.subnet}")
+
+
+def check_subnet(subnet: str, spec: Spec) -> None:
+    """Raise ClusterError unless this cluster can have the value of ``--subnet``."""
+    try:
+        is_valid = subnet.endswith(".0.0/16") and any(map(IPv4Network(subnet).subnet_of, map(IPv4Network, _PRIVATE)))
+    except ValueError:
+        is_valid = False
+    if not is_valid or subnet == SERVICE_CIDR:
+        raise ClusterError(f"--subnet {subnet}: use a private /16, such as {_EXAMPLE}; Services have {SERVICE_CIDR}")
+    if spec.rootless or not spec.bridged:
+        raise ClusterError("--subnet needs root: without it, a cluster takes no subnet from this machine")
 
 
 def _allocate_ports(spec: Spec, taken: set[int], running: set[str], options: UpOptions, progress: Progress) -> None:
@@ -94,7 +144,8 @@ def _allocate_port(
     is_balanced = endpoint == "apiserver-0" and LOAD_BALANCER in running
     process = LOAD_BALANCER if is_balanced else endpoint.partition("/")[0]
     stored = spec.ports.get(endpoint)
-    if process in running and stored:
+    is_relayed = "layout" in spec.settings and "published" in running  # the component is a pod, behind that relay
+    if stored and (process in running or is_relayed):
         if requested and requested != stored:
             raise ClusterError(f"{process} is running on port {stored}; take the cluster down first to change that")
         return

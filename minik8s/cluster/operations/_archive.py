@@ -6,15 +6,26 @@ so neither a name nor a link can lead out of the target.
 
 import errno
 import os
+import re
 import shutil
 import stat
 import tarfile
 from collections.abc import Callable, Iterator
+from decimal import Decimal
 from pathlib import Path
+from typing import IO
+
+from minik8s.cluster.state.inventory import Kind, classify
+from minik8s.componentbase.linux.privileges import has_root
 
 _XATTR = "SCHILY.xattr."
-#: ``nodes/NODE/local-volumes/VOLUME``. Down to here a link is the user's way to keep data elsewhere, and is followed.
-_STRUCTURE_DEPTH = 4
+#: The value of the pax header ``comment`` for a file with holes.
+_SPARSE = "sparse"
+_BLOCK_BYTES = 4096
+_STAT_BLOCK_BYTES = 512
+_NANOSECONDS = 10**9
+#: Where overlayfs keeps its layers. It reads their ``user`` attributes in a user namespace, and else ``trusted``.
+_LAYERS = re.compile(r"(nodes/\.images|nodefs/[^/]+)/layers/")
 #: The errors of setting an owner or attribute that this user or file system cannot have.
 _NOT_POSSIBLE = (errno.EPERM, errno.EINVAL, errno.ENOTSUP, errno.EACCES)
 
@@ -37,27 +48,29 @@ def walk(root: Path, name: str, is_wanted: Callable[[str], bool]) -> Iterator[tu
 
 
 def _is_structure(name: str) -> bool:
-    return name.count("/") < _STRUCTURE_DEPTH
+    """Return whether a symlink with this name would be the user's way to keep the cluster's data elsewhere."""
+    kind, is_within = classify(name)
+    return kind is not Kind.FOREIGN and not (kind is Kind.VOLUME and is_within)
 
 
 def add(archive: tarfile.TarFile, path: Path, name: str) -> None:
-    """Add one entry. Sockets and devices, which only their program can make, are left out, except whiteouts."""
+    """Add one entry. A socket, which only its program can make, is left out."""
     if _is_structure(name):
         path = path.resolve()
     entry = archive.gettarinfo(path, name)
-    if entry is None or entry.isblk() or (entry.ischr() and not _is_whiteout(entry)):
+    if entry is None:
         return
-    entry.pax_headers = {_XATTR + key: value.decode(errors="surrogateescape") for key, value in _attributes(path)}
+    status = path.lstat()
+    headers = {_XATTR + key: value.decode(errors="surrogateescape") for key, value in _attributes(path)}
+    headers["mtime"] = f"{Decimal(status.st_mtime_ns) / _NANOSECONDS:f}"
+    if status.st_blocks * _STAT_BLOCK_BYTES < entry.size:
+        headers["comment"] = _SPARSE
+    entry.pax_headers = headers
     if not entry.isreg():
         archive.addfile(entry)
         return
     with open(path, "rb", opener=lambda file, flags: os.open(file, flags | os.O_NOFOLLOW | os.O_NONBLOCK)) as content:
         archive.addfile(entry, content)
-
-
-def _is_whiteout(entry: tarfile.TarInfo) -> bool:
-    """Return whether the entry is the device by which overlayfs marks a deleted file."""
-    return entry.ischr() and (entry.devmajor, entry.devminor) == (0, 0)
 
 
 def _attributes(path: Path) -> list[tuple[str, bytes]]:
@@ -72,10 +85,19 @@ def _attributes(path: Path) -> list[tuple[str, bytes]]:
     return [(key, os.getxattr(path, key, follow_symlinks=False)) for key in keys if key != "security.selinux"]
 
 
+def _copy_with_holes(source: IO[bytes], target: IO[bytes]) -> None:
+    while block := source.read(_BLOCK_BYTES):
+        if block.count(0) == len(block):
+            target.seek(len(block), os.SEEK_CUR)
+        else:
+            target.write(block)
+    target.truncate()
+
+
 class Extraction:
     """Extracts entries into the empty directory ``root``.
 
-    ``incomplete`` names the entries whose owner or extended attributes could not be set. If a plain user made the
+    ``incomplete`` names the entries whose owner, attributes or device could not be made. If a plain user made the
     archive, and so owns ``header``, that user's files become ours: the ID means someone else in a user namespace.
     """
 
@@ -98,7 +120,8 @@ class Extraction:
             os.link(self._root / entry.linkname, path)
         else:
             self._create(entry, path)
-            self._set_metadata(entry)
+            if os.path.lexists(path):
+                self._set_metadata(entry)
 
     def finish(self) -> None:
         """Give the directories their modes and times, which would have hindered or not survived filling them."""
@@ -116,7 +139,7 @@ class Extraction:
         if entry.islnk() and entry.linkname not in self._files:
             raise InvalidArchive(f"{entry.name!r} is a link to {entry.linkname!r}, which is not one of its files")
         is_plain = entry.isreg() or entry.isdir() or entry.islnk()
-        is_special = entry.issym() or entry.isfifo() or _is_whiteout(entry)
+        is_special = entry.issym() or entry.isdev()
         if not is_plain and (not is_special or _is_structure(entry.name)):
             raise InvalidArchive(f"{entry.name!r} is neither a file nor a directory")
 
@@ -125,32 +148,38 @@ class Extraction:
             path.symlink_to(entry.linkname)
         elif entry.isfifo():
             os.mkfifo(path)
-        elif entry.ischr():
-            os.mknod(path, stat.S_IFCHR)
+        elif entry.isdev():
+            mode = stat.S_IFCHR if entry.ischr() else stat.S_IFBLK
+            self._attempt(entry, lambda: os.mknod(path, mode, os.makedev(entry.devmajor, entry.devminor)))
         else:
             content = self._archive.extractfile(entry)
             assert content is not None
             with path.open("xb") as file:
-                shutil.copyfileobj(content, file)
-        if not entry.issym():
+                if entry.pax_headers.get("comment") == _SPARSE:
+                    _copy_with_holes(content, file)
+                else:
+                    shutil.copyfileobj(content, file)
             self._files.add(entry.name)
 
     def _set_metadata(self, entry: tarfile.TarInfo) -> None:
         path = self._root / entry.name
-        is_pod_data = entry.name.startswith("nodes/") and entry.name.count("/") >= _STRUCTURE_DEPTH - 1
+        is_pod_data = classify(entry.name)[0] in (Kind.VOLUME, Kind.FOREIGN)
         if is_pod_data:  # the cluster's own files belong to whoever restores it
             uid = self._uids.get(entry.uid, entry.uid)
             gid = self._gids.get(entry.gid, entry.gid)
             self._attempt(entry, lambda: os.chown(path, uid, gid, follow_symlinks=False))
+        mtime = int(Decimal(entry.pax_headers.get("mtime", entry.mtime)) * _NANOSECONDS)
+        os.utime(path, ns=(mtime, mtime), follow_symlinks=False)
         if entry.issym():
             return
         for header, value in entry.pax_headers.items():
             if header.startswith(_XATTR) and is_pod_data:
                 self._set_attribute(entry, header.removeprefix(_XATTR), value.encode(errors="surrogateescape"))
         path.chmod(stat.S_IMODE(entry.mode))
-        os.utime(path, (entry.mtime, entry.mtime))
 
     def _set_attribute(self, entry: tarfile.TarInfo, key: str, value: bytes) -> None:
+        if _LAYERS.match(entry.name) and key.startswith(("user.overlay.", "trusted.overlay.")):
+            key = f"{'trusted' if has_root() else 'user'}.{key.partition('.')[2]}"
         if hasattr(os, "setxattr"):
             self._attempt(entry, lambda: os.setxattr(self._root / entry.name, key, value))
         else:

@@ -19,6 +19,7 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.failure import _NoSpaceError
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
@@ -30,6 +31,8 @@ _BBOLT_OFFSET = 16
 _BBOLT_MAGIC = b"\xed\xda\x0c\xed"
 #: The complete directory that is about to replace ``etcd``.
 _SUCCESSOR = "etcd.new"
+#: The same for members whose directory is the user's link or mount, and cannot be renamed.
+_REFILL = ".etcd.refill"
 _PARTIAL = ".etcd.partial"
 _REPLACED = "replaced"
 
@@ -61,6 +64,8 @@ def has_data(directory: Path) -> bool:
 def are_in_place(home: Home, spec: Spec) -> bool:
     """Return whether every member has data of ours, without reading it."""
     directories = map(home.etcd, spec.members)
+    if (home.path / _REFILL).exists():
+        return False
     return all(has_data(directory) and not is_in_etcd_format(directory) for directory in directories)
 
 
@@ -110,6 +115,8 @@ def rebuild(
         shutil.rmtree(leftover, ignore_errors=True)
     try:
         _run(home, "build", source, str(partial), request=request)
+        if _is_on_users_disk(home):
+            return _refill(home, partial)
         statefile.publish_tree(partial, home.path / _SUCCESSOR)
     finally:
         shutil.rmtree(partial, ignore_errors=True)
@@ -124,18 +131,46 @@ def reset_member(home: Home, member: str, identity: dict[str, Any]) -> Path | No
     partial = home.path / _PARTIAL
     shutil.rmtree(partial, ignore_errors=True)
     try:
-        _run(home, "join", None, str(partial), request=identity)
+        partial.mkdir(mode=0o700)
+        _run(home, "join", None, str(partial / member), request=identity)
+        if _is_on_users_disk(home):
+            return _refill(home, partial) / member
         directory = home.etcd(member)
         directory.parent.mkdir(mode=0o700, exist_ok=True)
         aside = put_aside(directory, home.path / _REPLACED) if directory.exists() else None
-        statefile.publish_tree(partial, directory)
+        statefile.publish_tree(partial / member, directory)
     finally:
         shutil.rmtree(partial, ignore_errors=True)
     return aside
 
 
+def _is_on_users_disk(home: Home) -> bool:
+    contents = Inventory(home)
+    return any(Path(name).is_relative_to("etcd") for name in (*contents.links, *contents.users_mounts()))
+
+
+def _refill(home: Home, members: Path) -> Path:
+    """Replace members' data in place with that in the directory ``members``. Return where the previous data is kept."""
+    aside = _dated(home.path / _REPLACED) / "etcd"
+    for member in os.listdir(members):
+        if (previous := home.etcd(member) / "member").exists():
+            shutil.copytree(previous, aside / member / "member")
+    statefile.sync_tree(home.path / _REPLACED)
+    statefile.publish_tree(members, home.path / _REFILL)
+    finish_rebuild(home)
+    return aside
+
+
 def finish_rebuild(home: Home) -> None:
-    """Put rebuilt data in place, also if a crash came between the two renames."""
+    """Put rebuilt data in place, also if a crash interrupted that."""
+    if (refill := home.path / _REFILL).exists():
+        for member in os.listdir(refill):
+            if (previous := home.etcd(member) / "member").exists():
+                shutil.rmtree(previous)
+            shutil.copytree(refill / member, home.etcd(member), dirs_exist_ok=True)
+            statefile.sync_tree(home.etcd(member))
+        shutil.rmtree(refill.rename(home.path / _PARTIAL))
+        statefile.sync(home.path)
     if (home.path / _SUCCESSOR).exists() and not (home.path / "etcd").exists():
         (home.path / _SUCCESSOR).rename(home.path / "etcd")
         statefile.sync(home.path)
@@ -143,13 +178,17 @@ def finish_rebuild(home: Home) -> None:
 
 def put_aside(directory: Path, parent: Path) -> Path:
     """Move a directory to ``parent/TIME/``, and return its new path."""
-    import tempfile
-
-    parent.mkdir(mode=0o700, exist_ok=True)
-    dated = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=parent))
+    dated = _dated(parent)
     aside = directory.rename(dated / directory.name)
     statefile.sync_all([dated, parent])
     return aside
+
+
+def _dated(parent: Path) -> Path:
+    import tempfile
+
+    parent.mkdir(mode=0o700, exist_ok=True)
+    return Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=parent))
 
 
 def _run(home: Home, verb: str, source: Path | None, *arguments: str, request: Any = None) -> bytes:

@@ -1,14 +1,21 @@
 """Computes how stored objects must change when their cluster's directory or subnet has changed."""
 
+import contextlib
 import os
 import re
+import subprocess
+import sys
+from base64 import b64decode, b64encode
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import orjson
 
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import _flagfiles
+from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import SLOTS, Spec
+from minik8s.cluster.state.spec import Spec
 
 _NODES = "/registry/minions/"
 _VOLUMES = "/registry/persistentvolumes/"
@@ -20,9 +27,19 @@ _ADDRESSES_IN_STATUS = (
     "/registry/ingress/",
     "/registry/gateway.networking.k8s.io/gateways/",
 )
-_POD_CIDR = re.compile(rb'"podCIDR":"10\.(\d+)\.')
-_PROVISIONED = re.compile(r"(?P<directory>.*)/nodes/(?P<node>[^/]+)/local-volumes/[^/]+")
-_FIRST_SUBNET = 64
+#: The parts of a Node's pod CIDRs that are the same in the whole cluster.
+_POD_CIDR = re.compile(rb'"podCIDR":("\d+\.\d+\.)')
+_POD_CIDR6 = re.compile(rb'("fd00:10:\d+:)')
+_ENCRYPTED = b"k8s:enc:"
+_CORRUPT = (ValueError, LookupError, TypeError, AttributeError)
+
+
+class Volume(NamedTuple):
+    """A PersistentVolume. ``node`` is empty unless it is a directory that was provisioned on a node of this machine."""
+
+    name: str
+    node: str
+    is_bound: bool
 
 
 def changes(values: Mapping[str, bytes], spec: Spec, home: Home, former: str = "") -> dict[str, bytes]:
@@ -30,32 +47,64 @@ def changes(values: Mapping[str, bytes], spec: Spec, home: Home, former: str = "
 
     ``former`` is the cluster's previous directory, if that is known.
     """
-    subnet = _stored_subnet(values) if spec.bridged else None
-    own_subnet = _FIRST_SUBNET + spec.slot
+    plain = _decrypted(values, (_VOLUMES, *_ADDRESS_LISTS, *_ADDRESSES_IN_STATUS), spec, home)
+    prefixes = _new_prefixes(plain, spec) if spec.bridged else {}
     changed = {}
-    for key, value in values.items():
-        try:
-            if key.startswith(_VOLUMES):
-                changed[key] = _moved_volume(value, spec, os.path.realpath(home.path), former)
-            elif subnet is not None and subnet != own_subnet:
-                changed[key] = _renumbered(key, value, subnet, own_subnet)
-        except (ValueError, KeyError, TypeError, AttributeError):
-            continue  # encrypted or corrupt, so it cannot be changed
-    return {key: value for key, value in changed.items() if value != values[key]}
+    for key, value in plain.items():
+        with contextlib.suppress(*_CORRUPT):
+            is_volume = key.startswith(_VOLUMES)
+            new = _moved_volume(value, spec, home, former) if is_volume else _renumbered(key, value, prefixes)
+            if new != value:
+                changed[key] = new
+    return changed | _transform(values, changed, spec, home)
 
 
-def _stored_subnet(values: Mapping[str, bytes]) -> int | None:
-    """Return the N of the subnet 10.N.0.0/16 in which the stored Nodes have their pods."""
-    matches = (_POD_CIDR.search(value) for key, value in values.items() if key.startswith(_NODES))
-    subnets = (int(match[1]) for match in matches if match)
-    return next((subnet for subnet in subnets if subnet - _FIRST_SUBNET in range(SLOTS)), None)
+def volumes(values: Mapping[str, bytes], spec: Spec, home: Home) -> list[Volume]:
+    """List the PersistentVolumes among the stored values."""
+    listed = []
+    for key, value in _decrypted(values, (_VOLUMES,), spec, home).items():
+        with contextlib.suppress(*_CORRUPT):
+            volume = orjson.loads(value)
+            is_bound = volume.get("status", {}).get("phase") == "Bound"
+            listed.append(Volume(key.removeprefix(_VOLUMES), _node_of(volume, spec), is_bound))
+    return listed
 
 
-def _renumbered(key: str, value: bytes, old: int, new: int) -> bytes:
-    """Return a stored object with the addresses of subnet number ``old`` moved to subnet number ``new``."""
+def _decrypted(values: Mapping[str, bytes], prefixes: tuple[str, ...], spec: Spec, home: Home) -> dict[str, bytes]:
+    selected = {key: value for key, value in values.items() if key.startswith(prefixes)}
+    return selected | _transform(values, dict.fromkeys(selected, b""), spec, home)
+
+
+def _transform(stored: Mapping[str, bytes], new: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes]:
+    """For the keys of ``new`` that are stored encrypted, encrypt the new value or, if empty, decrypt the stored one."""
+    encrypted = [key for key in new if stored[key].startswith(_ENCRYPTED)]
+    config = _flagfiles.path_of(spec, home, "--encryption-provider-config") if encrypted else None
+    if config is None:
+        return {}
+    request = orjson.dumps({key: [b64encode(stored[key]).decode(), b64encode(new[key]).decode()] for key in encrypted})
+    command = [sys.executable, "-P", "-m", "minik8s.apiserver.encryption._offline", str(config)]
+    process = subprocess.run(command, input=request, capture_output=True, env=control.environment(), check=False)
+    if process.returncode:
+        reason = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise ClusterError(f"cannot read the cluster's encrypted objects: {reason}")
+    return {key: b64decode(value) for key, value in orjson.loads(process.stdout).items()}
+
+
+def _new_prefixes(values: Mapping[str, bytes], spec: Spec) -> dict[bytes, bytes]:
+    """Map the beginnings of the stored Nodes' pod addresses, in JSON, to those of the cluster's subnet."""
+    names = [*spec.all_node_names, "hollow-1"]  # a Node that the user wrote may have any range
+    nodes = b"".join(values.get(_NODES + name, b"") for name in names)
+    own = {_POD_CIDR: f'"{spec.prefix}.', _POD_CIDR6: f'"{spec.cluster_cidr6.partition("::")[0]}:'}
+    return {match[1]: prefix.encode() for pattern, prefix in own.items() if (match := pattern.search(nodes))}
+
+
+def _renumbered(key: str, value: bytes, prefixes: dict[bytes, bytes]) -> bytes:
+    """Return a stored object with its addresses moved from the old prefixes to the new."""
 
     def renumber(text: bytes) -> bytes:
-        return re.sub(rb'("10\.|"fd00:10:)%d([.:])' % old, rb"\g<1>%d\g<2>" % new, text)
+        for old, new in prefixes.items():
+            text = text.replace(old, new)
+        return text
 
     if key.startswith(_ADDRESS_LISTS):
         return renumber(value)
@@ -66,16 +115,23 @@ def _renumbered(key: str, value: bytes, old: int, new: int) -> bytes:
     return orjson.dumps(obj)
 
 
-def _moved_volume(value: bytes, spec: Spec, directory: str, former: str) -> bytes:
-    """Return a PersistentVolume with its path moved from the cluster's ``former`` directory to ``directory``."""
+def _node_of(volume: dict[str, Any], spec: Spec) -> str:
+    if volume["metadata"].get("annotations", {}).get("pv.kubernetes.io/provisioned-by") != "minik8s.io/local":
+        return ""
+    node = os.path.basename(volume["spec"]["local"]["path"].rpartition("/local-volumes/")[0])
+    if node not in spec.node_names and "nodeAffinity" in volume["spec"]:  # the node's directory may be a link
+        [term] = volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"]
+        node = term["matchExpressions"][0]["values"][0]
+    return node if node in spec.node_names else ""
+
+
+def _moved_volume(value: bytes, spec: Spec, home: Home, former: str) -> bytes:
+    """Return a PersistentVolume with its path moved from the cluster's ``former`` directory to ``home``."""
     volume: dict[str, Any] = orjson.loads(value)
     source = volume["spec"].get("local") or volume["spec"]["hostPath"]
     path = source["path"]
-    provisioner = volume["metadata"].get("annotations", {}).get("pv.kubernetes.io/provisioned-by")
-    provisioned = _PROVISIONED.fullmatch(path) if provisioner == "minik8s.io/local" else None
-    if provisioned and provisioned["node"] in spec.all_node_names:
-        former = provisioned["directory"]
-    if not former or former == directory or not path.startswith(f"{former}/"):
-        return value
-    source["path"] = directory + path.removeprefix(former)
-    return orjson.dumps(volume)
+    if node := _node_of(volume, spec):
+        source["path"] = f"{os.path.realpath(home.node(node))}/local-volumes/{os.path.basename(path)}"
+    elif former and path.startswith(f"{former}/"):
+        source["path"] = os.path.realpath(home.path) + path.removeprefix(former)
+    return value if source["path"] == path else orjson.dumps(volume)

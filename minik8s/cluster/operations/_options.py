@@ -32,3 +32,4 @@ class UpOptions:
     hollow_nodes: int | None = None
     upstream: dict[str, str] = field(default_factory=dict)
     layout: str | None = None
+    subnet: str | None = None

@@ -7,18 +7,20 @@ writes them and the new path into the stored objects. Between the two, the file 
 
 import os
 import socket
+import subprocess
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.planning import federation
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import origin
+from minik8s.cluster.state import inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
 #: Holds the former path; it is empty if that is unknown.
 _PENDING = "relocating"
+_COPYING = ".copying"
 #: The records of running containers: their pids, network attachments and sockets.
 _RUNTIME_STATE = ("containerd", "nodes/*/native", "nodes/*/docker", "nodes/*/upstream")
 
@@ -27,6 +29,7 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
     """Detach an existing directory from the place where it last ran, if that is another. Changes and saves ``spec``."""
     former = origin.former(home.path)
     if not former:
+        _claim_data(home, progress)
         if spec and not (home.path / origin.LOCATION).exists():
             _adopt_unrecorded(home, spec)
         if spec is None and any(home.path.glob("etcd/*")) and not home.processes_recorded():
@@ -41,6 +44,7 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
     if is_copy and spec:
         _refuse_shared_state(home, spec, former)
     progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
+    is_copy = _claim_data(home, progress) or is_copy
     if is_copy:
         _forget_processes(home)
     elif home.processes_recorded():
@@ -48,10 +52,57 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
 
         take_down(home, progress, purge=False)  # whatever still runs uses the former paths
     if spec:
-        _detach(home, spec, progress, is_copy=is_copy)
+        _detach(home, spec, former, progress, is_copy=is_copy)
         if "joined" not in spec.settings:
             begin(home, former)
     record_location(home, durable=True)
+
+
+def _claim_data(home: Home, progress: Progress) -> bool:
+    """Check that the cluster's disks are there. In a copy, replace links with copies of the data, and say if any were.
+
+    A link that the user has pointed elsewhere than the original's stays.
+    """
+    _finish_copy(home)
+    contents = inventory.Inventory(home)
+    contents.require_data()
+    original = origin.original(home.path)
+    if not contents.is_duplicate(default=bool(original)):
+        return False
+    has_copied = False
+    for name, target in contents.links.items():
+        originals = os.path.join(original, name)
+        if original and os.path.islink(originals) and os.path.realpath(originals) != str(target):
+            continue
+        if original and Home.at(original).processes_recorded():
+            raise ClusterError(
+                f"{home.path / name} leads to {target}, which the running cluster in {original} uses: "
+                "take that one down while this copy gets its own data"
+            )
+        progress.note(f"{name} links to {target}, which stays the original's: copying it into {home.path}")
+        staging = home.path / _COPYING
+        staging.mkdir()
+        copied = subprocess.run(["cp", "-a", target, staging / "data"], capture_output=True, text=True, check=False)
+        if copied.returncode:
+            inventory.remove_tree(staging)
+            raise ClusterError(f"{copied.stderr.strip()}\nto keep it on another disk, point {name} at a copy there")
+        statefile.sync_tree(staging)
+        statefile.write(staging / "name", os.fsencode(name))
+        _finish_copy(home)
+        has_copied = True
+    return has_copied
+
+
+def _finish_copy(home: Home) -> None:
+    """Put a complete copy in the place of its link, also after a crash, and discard a partial one."""
+    staging = home.path / _COPYING
+    if (staging / "name").exists() and (staging / "data").exists():
+        link = home.path / os.fsdecode((staging / "name").read_bytes())
+        link.unlink(missing_ok=True)
+        (staging / "data").rename(link)
+        statefile.sync(link.parent)
+    if staging.exists():
+        inventory.remove_tree(staging)
 
 
 def record_location(home: Home, *, durable: bool = False) -> None:
@@ -140,7 +191,10 @@ def _forget_processes(home: Home) -> None:
         file.unlink(missing_ok=True)
 
 
-def _detach(home: Home, spec: Spec, progress: Progress, *, is_copy: bool) -> None:
+def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool) -> None:
+    from minik8s.cluster.operations import _flagfiles
+
+    _flagfiles.relocate(spec, home, former, progress, is_copy=is_copy)
     spec.name = home.name
     settings = spec.settings
     is_on_another_machine = "store" in settings and not _is_local(settings["store"])

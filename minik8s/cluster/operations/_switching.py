@@ -16,6 +16,7 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
@@ -46,7 +47,7 @@ def vacate_nodes(before: Spec, spec: Spec, home: Home, progress: Progress) -> No
     if problems := down.wait_for_pod_removal(down.start_removing_pods(before, home, nodes)):
         raise ClusterError("not everything could be removed: " + "; ".join(problems))
     for node in nodes:
-        down.unmount(home.node(node))
+        Inventory(home).unmount(f"nodes/{node}")
         network.remove_node(before, node)
         progress.note(
             f"{node} changes its kubelet and its runtime: its pods start again with empty emptyDirs, "

@@ -8,40 +8,38 @@ import asyncio
 import contextlib
 import gzip
 import os
+import shlex
 import tarfile
 import tempfile
 import zlib
 from base64 import b64decode
-from collections.abc import Callable, Iterator
-from fnmatch import fnmatchcase
+from collections.abc import Iterator
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import Any
 
 import orjson
 
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _archive, _datadirs, _livestore, down, repair
+from minik8s.cluster.operations import _archive, _datadirs, _flagfiles, _livestore, _localize, down, repair
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import disk, failure, origin
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory, Kind, classify
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.host import statefile
 from minik8s.componentbase.linux.privileges import has_root
 
-_T = TypeVar("_T")
-
-_FORMAT = 1
+#: Format 1 has neither devices nor the files that flags name.
+_FORMAT = 2
 _HEADER = "backup.json"
 _STORE = "store.db"
+_IMAGES = "nodes/.images/"
 _MAX_HEADER_BYTES = 1 << 16
 _CHUNK_BYTES = 1 << 20
-#: What is not saved of the cluster's directory, what is of a node's, and what is not of the image store.
-_NOT_SAVED = (".*", "run", "logs", "etcd", "etcd.new", "replaced", "containerd", origin.LOCATION, _HEADER, _STORE)
-_VOLUMES = ("local-volumes", "host-paths")
-_SAVED_OF_NODE = (*_VOLUMES, "manifests", "seccomp")
-_NOT_SAVED_OF_IMAGES = ("in-use", "blobs", "host")
+#: What a killed command leaves in the cluster's directory.
+_SCRATCH = ".backup."
 _WAITING = "waiting for another mk8s command on this cluster to finish"
 
 
@@ -57,45 +55,82 @@ def save(home: Home, file: Path, progress: Progress) -> None:
             raise ClusterError(f"{file.parent} is not a folder")
         if file.parent.resolve().is_relative_to(home.path.resolve()):
             raise ClusterError(f"{file} would be inside the cluster's folder: choose another place")
+        Inventory(home).require_data()
         _datadirs.finish_rebuild(home)
         spec = repair.local_spec(home)
-        _with_access_to_volumes(home, lambda: _write(home, spec, file), rootless=spec.rootless)
-    if "machines" in spec.settings:
-        progress.note("the volumes on machines that joined are not in the backup")
+        down.with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=spec.rootless)
     if spec.runtime != "native":
         progress.note(f"the images in {spec.runtime} are not in the backup")
 
 
-def _write(home: Home, spec: Spec, file: Path) -> None:
-    with tempfile.TemporaryDirectory(prefix=".backup.", dir=home.path) as scratch:
+def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
+    _remove_interrupted(home)
+    contents = Inventory(home)
+    with tempfile.TemporaryDirectory(prefix=_SCRATCH, dir=home.path) as directory:
+        scratch = Path(directory)
+        (scratch / "partial").symlink_to(statefile.partial_path(file.absolute()))
         location = origin.former(home.path) or os.path.realpath(home.path)
-        header = {"format": _FORMAT, "name": home.name, "location": location}
-        Path(scratch, _HEADER).write_bytes(orjson.dumps(header))
+        (scratch / _HEADER).write_bytes(orjson.dumps({"format": _FORMAT, "name": home.name, "location": location}))
         versions = _volume_versions(home)
-        _save_store(home, spec, Path(scratch, _STORE))
-        with statefile.writing(file) as output, _volumes_unchanged(home, versions):
-            _pack(home, Path(scratch), output)
+        _save_store(home, spec, scratch / _STORE)
+        stored = _datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
+        _check_volumes(contents, _localize.volumes(stored.values, spec, home), home, progress)
+
+        added = {_flagfiles.FOLDER: scratch, **_flagfiles.embed(spec, home, location, progress)}
+        (scratch / home.spec_file.name).write_bytes(orjson.dumps(spec.as_dict()))
+        added |= {name: scratch / name for name in (home.spec_file.name, _STORE)}
+        left_out = _left_out(contents, home, progress) | {_HEADER, *added}
+        with (
+            statefile.writing(file) as output,
+            _volumes_unchanged(home, versions),
+            tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as archive,
+        ):
+            _archive.add(archive, scratch / _HEADER, _HEADER)
+            for top in sorted(os.listdir(home.path)):
+                for name, _ in _archive.walk(home.path, top, lambda name: name not in left_out and _is_saved(name)):
+                    _archive.add(archive, home.path / name, name)
+            for name, path in added.items():
+                _archive.add(archive, path, name)
 
 
-def _pack(home: Home, scratch: Path, output: BinaryIO) -> None:
-    with tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as archive:
-        _archive.add(archive, scratch / _HEADER, _HEADER)
-        for top in sorted(os.listdir(home.path)):
-            for name, _ in _archive.walk(home.path, top, _is_saved):
-                _archive.add(archive, home.path / name, name)
-        _archive.add(archive, scratch / _STORE, _STORE)
+def _remove_interrupted(home: Home) -> None:
+    """Delete what a ``save`` that was killed left, here and beside its target. Call with the cluster's lock."""
+    for scratch in home.path.glob(f"{_SCRATCH}*"):
+        if (scratch / "partial").is_symlink() and not origin.former(home.path):
+            (scratch / "partial").readlink().unlink(missing_ok=True)
+        down.remove_folder(scratch)
 
 
 def _is_saved(name: str) -> bool:
-    top, *below = name.split("/")
-    if top != "nodes":
-        return not any(fnmatchcase(top, pattern) for pattern in _NOT_SAVED)
-    match below:
-        case [".images", part, *_]:
-            return part not in _NOT_SAVED_OF_IMAGES
-        case [_, part, *_]:
-            return part in _SAVED_OF_NODE
-    return True
+    return name != "etcd" and classify(name)[0] not in (Kind.LOCAL, Kind.RUNTIME)
+
+
+def _left_out(contents: Inventory, home: Home, progress: Progress) -> set[str]:
+    """Name and return the user's own files behind links and mounts. Those in the directory itself are saved."""
+    disks = [*contents.links, *contents.users_mounts()]
+    foreign = [name for name, kind in contents.entries.items() if kind is Kind.FOREIGN]
+    names = {name for name in foreign if name.endswith("lost+found") or any(map(Path(name).is_relative_to, disks))}
+    for name in foreign:
+        if name in names or name in (_HEADER, _STORE):
+            progress.note(f"{home.path / name} is not the cluster's, and not in the backup")
+        elif (home.path / name).is_symlink():
+            progress.note(f"{home.path / name} is saved as a link, without what it leads to")
+    return names
+
+
+def _check_volumes(contents: Inventory, volumes: list[_localize.Volume], home: Home, progress: Progress) -> None:
+    """Raise ClusterError if the data of a bound volume is missing, and name the volumes that are kept elsewhere."""
+    for volume in volumes:
+        name = f"nodes/{volume.node}/local-volumes/{volume.name}"
+        if not volume.node:
+            progress.note(f"volume {volume.name} was not provisioned on this machine: its data is not in the backup")
+        elif volume.is_bound and name not in contents.entries:
+            was_deleted = (home.node(volume.node) / "deleted-volumes" / volume.name).exists()
+            if not was_deleted:
+                raise ClusterError(
+                    f"the data of volume {volume.name} is missing from {home.path / name}, so no backup was saved: "
+                    "mount its disk, or delete its claim"
+                )
 
 
 def _save_store(home: Home, spec: Spec, target: Path) -> None:
@@ -108,7 +143,6 @@ def _save_store(home: Home, spec: Spec, target: Path) -> None:
         )
     else:
         _datadirs.export(home, repair.newest_of_quorum(home, spec).source, target)
-    _datadirs.read(home, target)  # a backup that cannot be restored is worse than an error
 
 
 async def _download_snapshot(home: Home, member: str, target: Path) -> None:
@@ -135,9 +169,11 @@ def _volumes_unchanged(home: Home, before: set[tuple[str, int, int]]) -> Iterato
 
 def _volume_versions(home: Home) -> set[tuple[str, int, int]]:
     versions = set()
-    for directory in (path for kind in _VOLUMES for path in home.path.glob(f"nodes/*/{kind}")):
+    for volume, kind in Inventory(home).entries.items():
+        if kind is not Kind.VOLUME or volume.startswith(_IMAGES):
+            continue
         try:
-            for name, status in _archive.walk(home.path, str(directory.relative_to(home.path)), _is_saved):
+            for name, status in _archive.walk(home.path, volume, _is_saved):
                 versions.add((name, status.st_size, status.st_ctime_ns))
         except FileNotFoundError as error:
             raise _volume_changed(home, error.filename) from None
@@ -156,23 +192,13 @@ def _volume_changed(home: Home, path: Path | str) -> ClusterError:
     )
 
 
-def _with_access_to_volumes(home: Home, work: Callable[[], _T], *, rootless: bool) -> _T:
-    """Run ``work``; without root, in the user namespace in which the files of the pods' other users are ours."""
-    if rootless:
-        from minik8s.cluster.host.networking import rootless as namespaces
-
-        with contextlib.suppress(namespaces.RootlessUnavailable):
-            return namespaces.inside(home, work)
-    return work()
-
-
 # -- restore --
 
 
 def saved_name(file: Path) -> str:
     """Return the name of the cluster that was saved to ``file``."""
     with _reading(file) as (_, _, header):
-        return header["name"]
+        return str(header["name"])
 
 
 def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False) -> None:
@@ -187,17 +213,13 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
             )
         staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
         try:
-            _with_access_to_volumes(staged, lambda: _stage(file, staged, progress), rootless=_needs_namespace())
+            down.with_pod_owners(staged, lambda: _stage(file, staged, progress))
             if os.path.lexists(home.path):
                 _put_aside(home, progress)
             staged.path.rename(home.path)
             statefile.sync(home.path.parent)
         finally:
-            _with_access_to_volumes(staged, lambda: _discard(staged), rootless=_needs_namespace())
-
-
-def _needs_namespace() -> bool:
-    return system.LINUX and not has_root()
+            down.with_pod_owners(staged, lambda: _discard(staged))
 
 
 def _stage(file: Path, staged: Home, progress: Progress) -> None:
@@ -207,7 +229,8 @@ def _stage(file: Path, staged: Home, progress: Progress) -> None:
     with _reading(file) as (archive, header_entry, header):
         extraction = _archive.Extraction(archive, staged.path, header_entry)
         while entry := archive.next():
-            if entry.name != _STORE and not _is_saved(entry.name):
+            is_special_store = entry.name == _STORE and not entry.isreg()
+            if is_special_store or not _is_saved(entry.name):
                 raise _archive.InvalidArchive(f"unexpected entry {entry.name!r}")
             extraction.extract(entry)
         extraction.finish()
@@ -220,9 +243,17 @@ def _stage(file: Path, staged: Home, progress: Progress) -> None:
     staged.create()
     spec.save(staged)
     statefile.write(staged.path / origin.LOCATION, os.fsencode(header["location"]) + b"\n")
+    for seal in staged.path.glob(f"{_IMAGES}seals/*"):  # a layer's checksum counts its devices
+        layer = f"{_IMAGES}layers/{seal.name}/"
+        if header["format"] == 1 or any(name.startswith(layer) for name in extraction.incomplete):
+            seal.unlink()
     statefile.sync_tree(staged.path)
+    for path in _flagfiles.missing(spec, staged, header["location"]):
+        progress.note(f"{path} is neither in the backup nor on this machine: put it there before up")
     if lost := extraction.incomplete:
-        progress.note(f"{len(lost)} files, such as {lost[0]}, could not be given their owner or extended attributes")
+        progress.note(
+            f"{len(lost)} files, such as {lost[0]}, are devices, or have owners or attributes, beyond this user"
+        )
 
 
 def _restored_spec(staged: Home, progress: Progress) -> Spec:
@@ -239,13 +270,15 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
         raise _archive.InvalidArchive(f"{staged.spec_file.name} is invalid")
     spec.name = staged.name
     spec.rootless = spec.bridged and spec.runtime != "docker" and not has_root()
+    if spec.rootless:
+        spec.settings.pop("subnet", None)
     if spec.settings.pop("store", None):
         progress.note("control planes on other machines are not part of the restored store: they must join again")
     return spec
 
 
 @contextlib.contextmanager
-def _reading(file: Path) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dict[str, str]]]:
+def _reading(file: Path) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dict[str, Any]]]:
     """Yield a backup's archive, and the entry and content of its header. Raises ClusterError for any other file."""
     try:
         with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
@@ -254,18 +287,18 @@ def _reading(file: Path) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dic
                 pass
     except (_archive.InvalidArchive, tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError) as error:
         raise _invalid(file, str(error)) from None
-    except (ValueError, OverflowError) as error:  # a number or name that no file can have
+    except (ValueError, ArithmeticError) as error:  # a number or name that no file can have
         raise _invalid(file, str(error)) from None
 
 
-def _read_header(archive: tarfile.TarFile) -> tuple[tarfile.TarInfo, dict[str, str]]:
+def _read_header(archive: tarfile.TarFile) -> tuple[tarfile.TarInfo, dict[str, Any]]:
     entry = archive.next()
     is_header = entry and entry.name == _HEADER and entry.isreg() and entry.size < _MAX_HEADER_BYTES
     content = archive.extractfile(entry) if entry and is_header else None
     header = orjson.loads(content.read()) if content else None
     if not isinstance(header, dict) or not all(isinstance(header.get(key), str) for key in ("name", "location")):
         raise _archive.InvalidArchive(f"it does not start with a valid {_HEADER}")
-    if header.get("format") != _FORMAT:
+    if header.get("format") not in (1, _FORMAT):
         raise _archive.InvalidArchive(f"it has format {header.get('format')}, which needs a newer minik8s")
     assert entry is not None
     return entry, header
@@ -283,6 +316,7 @@ def _put_aside(home: Home, progress: Progress) -> None:
     down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
     aside = _datadirs.put_aside(home.path, home.path.parent / ".replaced")
     progress.done(f"the previous cluster {home.name} is kept in {aside}")
+    progress.done(f"to delete it: MK8S_HOME={shlex.quote(str(aside.parent))} mk8s down --name {home.name} --purge")
 
 
 def _discard(staged: Home) -> None:

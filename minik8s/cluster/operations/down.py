@@ -8,20 +8,26 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
+from typing import TypeVar
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host import scope
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations import faults
+from minik8s.cluster.operations import faults, orphans
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import failure, origin, pidfile
+from minik8s.cluster.state import failure, inventory, origin, pidfile
 from minik8s.cluster.state.home import Home, machine_lock
+from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux.privileges import has_root
+
+_T = TypeVar("_T")
 
 #: Seconds; the default of a pod's terminationGracePeriodSeconds.
 GRACE_PERIOD = 30.0
@@ -41,8 +47,8 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
         grace_period = 0.0 if purge else GRACE_PERIOD
     home = Home(name)
     with failure.explained(home):
-        if not home.path.exists():
-            return False
+        if not inventory.is_cluster(home):
+            return remove_orphan(home, progress)
         with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
             return take_down(home, progress, purge=purge, grace_period=grace_period)
 
@@ -50,16 +56,36 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
 def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: float = 0.0) -> bool:
     """Stop a cluster like :func:`down`; the caller holds the cluster's lock."""
     spec = Spec.load(home) if home.exists() else None
-    if origin.original(home.path):
-        return _remove_copy(home, spec) if purge else False
+    is_rootless = spec.rootless if spec else None
+    if _is_unclaimed_copy(home):  # it has only files: the processes, links and contexts are the original's
+        if purge:
+            with_pod_owners(home, lambda: _purge(home, progress), is_rootless=is_rootless)
+        return purge
     if spec and home.processes_recorded() and (former := origin.former(home.path)):
         _clean_up_former_place(home, spec, former, progress)
-    if spec and spec.rootless:  # only in its user namespace can files of subordinate uids be removed
+    return with_pod_owners(
+        home, lambda: _take_down(home, spec, progress, grace_period, purge=purge), is_rootless=is_rootless
+    )
+
+
+def _is_unclaimed_copy(home: Home) -> bool:
+    if not origin.former(home.path):
+        return False
+    contents = Inventory(home)
+    return bool(origin.original(home.path) or (contents.links and contents.is_duplicate()))
+
+
+def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | None = None) -> _T:
+    """Run ``work``; for a rootless cluster, in the user namespace in which the files of its pods' users are ours.
+
+    ``is_rootless`` is None if the cluster's spec is not at hand.
+    """
+    if is_rootless is not False and system.LINUX and (is_rootless or not has_root()):
         from minik8s.cluster.host.networking import rootless
 
         with contextlib.suppress(rootless.RootlessUnavailable):
-            return rootless.inside(home, lambda: _take_down(home, spec, progress, grace_period, purge=purge))
-    return _take_down(home, spec, progress, grace_period, purge=purge)
+            return rootless.inside(home, work)
+    return work()
 
 
 def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: float, *, purge: bool) -> bool:
@@ -78,10 +104,13 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: 
     if purge and home.path.exists():
         if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
             kubeconfig.forget(home)
-        remove_folder(home.path)
+        _purge(home, progress)
         if spec and spec.bridged and not spec.rootless:
             with machine_lock():
                 network.release(str(home.path))
+    elif stopped and spec and not origin.former(home.path):
+        with contextlib.suppress(OSError):  # a full disk must not fail the shutdown
+            inventory.record(home)  # the user may have mounted a disk since `up`
     return bool(stopped) or purge
 
 
@@ -112,22 +141,42 @@ def _clean_up_host(home: Home, spec: Spec) -> list[str]:
 
         routing.remove(spec, joined=False)
 
-    unmount(home.path)  # the pods' tmpfs volumes
+    Inventory(home).unmount()  # the pods' tmpfs volumes
     for node in spec.node_names:
         problems += remove_secret_volumes(home.node(node))
         home.shutdown_socket(node).unlink(missing_ok=True)
     return problems
 
 
-def _remove_copy(home: Home, spec: Spec | None) -> bool:
-    """Delete a copy that never ran. It has only files: the processes, links and contexts are the original's."""
-    if spec and spec.rootless:
-        from minik8s.cluster.host.networking import rootless
+def _purge(home: Home, progress: Progress) -> None:
+    if home.temporary:
+        remove_folder(home.path)
+        return
+    for note in Inventory(home).remove():
+        progress.note(note)
 
-        with contextlib.suppress(rootless.RootlessUnavailable):
-            rootless.inside(home, lambda: remove_folder(home.path))
-            return True
-    remove_folder(home.path)
+
+def remove_orphan(home: Home, progress: Progress) -> bool:
+    """Remove the processes, pods and network of a deleted cluster that was in ``home``. Return whether it had any."""
+    directory = os.path.realpath(home.path)
+    orphan = orphans.find().get(directory)
+    if orphan is None:
+        return False
+    spec = orphan.spec()
+    while (rest := orphans.find().get(directory)) and rest.processes:  # the supervisor and its guard restart each other
+        for _, record in rest.processes:
+            record.kill()
+        pidfile.await_killed({f"{name}/{record.pid}": record for name, record in rest.processes})
+
+    def remove_pods() -> list[str]:
+        return wait_for_pod_removal(start_removing_pods(spec, home, spec.node_names, even_if_gone=True))
+
+    problems = with_pod_owners(home, remove_pods)
+    problems += network.remove(spec, str(orphan.home.path)) if spec.bridged else []
+    if problems:
+        raise ClusterError("not everything could be removed: " + "; ".join(problems))
+    Inventory(home).unmount()
+    progress.done(f"removed the processes, pods and network of the deleted cluster {home.name}")
     return True
 
 
@@ -315,7 +364,7 @@ def remove_folder(folder: Path) -> None:
     mounts = mounts_below(folder)
     if mounts:
         raise ClusterError(f"{mounts[0]} is still mounted; {folder} was not removed")
-    shutil.rmtree(folder)
+    inventory.remove_tree(folder)
 
 
 def mounts_below(folder: Path) -> list[str]:

@@ -18,6 +18,7 @@ from minik8s.cluster.operations import _relocation
 from minik8s.cluster.planning import joined
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile, system
@@ -67,24 +68,18 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
         server, first = _resolve_server(options.server)
         authority = discovery.find(server, options.token, options.pins)
         progress.done(f"found the cluster at {server}: its CA and the token are verified")
-        home.create()
+        inventory.record(home)
         try:
             _relocation.record_location(home)  # or the cluster's CA and API port could make it look like a copy
             statefile.write(home.pki / "ca.crt", authority, mode=0o644)
             target = bootstrap.JoinTarget(server, first, options.node)
             spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
         except BaseException:
-            _remove_home(home)
+            inventory.Inventory(home).remove()
             raise
         progress.done(f"registered this machine as node {options.node}")
         start(home, spec, progress, options.timeout)
     return spec
-
-
-def _remove_home(home: Home) -> None:
-    from minik8s.cluster.operations import down
-
-    down.remove_folder(home.path)
 
 
 def _resolve_server(argument: str) -> tuple[str, str]:

@@ -8,8 +8,10 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Settings, Spec
 
 T = TypeVar("T")
@@ -130,12 +132,8 @@ def _remove(home: Home, spec: Spec, node: str) -> None:
         network.remove_node(spec, node)
     if problems:
         raise ClusterError("not everything could be removed: " + "; ".join(problems))
-    if home.node(node).exists():
-        down.remove_folder(home.node(node))
-    if "layout" in spec.settings:
-        from minik8s.cluster.host import _filesystem as filesystem
-
-        down.remove_folder(filesystem.directory_of(home, node))
+    for note in Inventory(home).remove(f"nodes/{node}") + Inventory(home).remove(f"nodefs/{node}"):
+        Progress().note(note)
     for file in (*home.pki.glob(f"kubelet-{node}.*"), *home.pki.glob(f"kubelet-{node}-server.*")):
         file.unlink()
     for name in ("kubelet", "proxy"):

@@ -15,15 +15,15 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.host import hostchecks
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations import _datadirs, _relocation
-from minik8s.cluster.operations._allocation import allocate_network
+from minik8s.cluster.operations import _datadirs, _relocation, orphans
+from minik8s.cluster.operations._allocation import allocate_network, check_subnet
 from minik8s.cluster.operations._desiredspec import desired_spec
 from minik8s.cluster.operations._options import UpOptions
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import failure, pidfile
+from minik8s.cluster.state import failure, inventory, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clock, optional
@@ -79,9 +79,19 @@ def up(options: UpOptions, progress: Progress) -> Result:
     waiting = "waiting for another mk8s command on this cluster to finish"
     with failure.explained(home), home.locked(lambda: progress.note(waiting)):
         stored = Spec.load(home) if home.exists() else None
+        if stored is None and not home.temporary:
+            _remove_predecessor(home, progress)
         if _needs_user_namespace(options, stored):
             return _up_rootless(options, home, stored, progress)
         return _up(options, home, stored, progress, network.netns_error())
+
+
+def _remove_predecessor(home: Home, progress: Progress) -> None:
+    """Remove what still runs of a cluster that was deleted from this directory, which would use the new one's files."""
+    if not inventory.is_cluster(home) and os.path.realpath(home.path) in orphans.find():
+        from minik8s.cluster.operations.down import remove_orphan
+
+        remove_orphan(home, progress)
 
 
 def _up(options: UpOptions, home: Home, stored: Spec | None, progress: Progress, netns_error: str) -> Result:
@@ -113,6 +123,8 @@ def start(
 def _preflight(startup: _Startup) -> None:
     """Raise ClusterError if the options are invalid or this machine cannot run the cluster. Create nothing."""
     _check_api_port(startup)
+    if startup.options.subnet is not None:
+        check_subnet(startup.options.subnet, startup.spec)
     _check_path_length(startup)
     _check_layout(startup)
     _ensure_libraries(startup)
@@ -218,7 +230,9 @@ def _check_upstream_binaries(startup: _Startup) -> None:
 
 def _create_directories(startup: _Startup) -> None:
     home = startup.home
-    home.create()
+    if home.path.is_dir() and not inventory.is_cluster(home) and os.listdir(home.path):
+        startup.progress.note(f"{home.path} has files already: they stay yours, and down --purge keeps them")
+    inventory.record(home)
     _relocation.record_location(home)
     for member in startup.spec.members if startup.stored is None else ():
         home.etcd(member).mkdir(mode=0o700, parents=True, exist_ok=True)  # from now on, a missing one was lost

@@ -81,7 +81,7 @@ def pool(spec: Spec, number: int) -> str:
     If the host has no route to the nodes, the pool is a loopback network specific to the cluster.
     """
     if spec.bridged and not (spec.rootless and number == _LOAD_BALANCER_POOL):
-        return f"10.{64 + spec.slot}.{number}.0/24"
+        return f"{spec.prefix}.{number}.0/24"
     second_octet = 100 + spec.ports.get("apiserver-0", 0) % 100
     return f"127.{second_octet}.{number}.0/24"
 

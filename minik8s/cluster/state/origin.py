@@ -91,7 +91,7 @@ def _with_same_identity(directory: "str | os.PathLike[str]") -> str:
     if identity is None:
         return ""
     spec = _read_json(os.path.join(directory, "cluster.json"))
-    candidates = _supervised_directories()
+    candidates = supervised_directories()
     reservation = f"{SUBNET_RESERVATIONS}/{spec.get('slot')}"
     if os.path.exists(reservation):
         candidates.append(os.path.realpath(reservation))
@@ -108,7 +108,7 @@ def _identity(directory: "str | os.PathLike[str]") -> "tuple[bytes, int | None] 
     return (authority, ports.get("apiserver-0")) if isinstance(ports, dict) else None
 
 
-def _supervised_directories() -> list[str]:
+def supervised_directories() -> list[str]:
     """Return the directories of the clusters whose supervisor is running; none on a system without ``/proc``."""
     directories = []
     for pid in filter(str.isdecimal, _list("/proc")):

@@ -85,6 +85,7 @@ Settings = TypedDict(
         "proxy": str,  # iptables or nftables
         "hosts": list[str],  # the API server's names and addresses for other hosts
         "validity": float,  # certificate lifetime in seconds
+        "subnet": str,  # the /16 that the user chose in place of the slot's
         "dual": bool,  # IPv6 as well as IPv4
         "ingress-stand-in": bool,  # the ingress controller serves the classes nginx and traefik; true if absent
         "disabled-addons": list[str],  # the fields of the cluster file's addons that are false
@@ -258,13 +259,18 @@ class Spec:
         return f"mk8s{self.slot}"
 
     @property
+    def prefix(self) -> str:
+        """The first two numbers of the cluster's IPv4 addresses."""
+        return self.settings.get("subnet", f"10.{64 + self.slot}").removesuffix(".0.0/16")
+
+    @property
     def subnet(self) -> str:
         """Return the cluster's subnet: nodes use its first 256 addresses, pods its upper half."""
-        return f"10.{64 + self.slot}.0.0/16"
+        return f"{self.prefix}.0.0/16"
 
     @property
     def cluster_cidr(self) -> str:
-        return f"10.{64 + self.slot}.128.0/17" if self.bridged else "10.244.0.0/16"
+        return f"{self.prefix}.128.0/17" if self.bridged else "10.244.0.0/16"
 
     @property
     def dual(self) -> bool:
@@ -292,7 +298,7 @@ class Spec:
     @property
     def host_address(self) -> str:
         """The host's address, at which nodes reach the API server."""
-        return f"10.{64 + self.slot}.0.1" if self.bridged else "127.0.0.1"
+        return f"{self.prefix}.0.1" if self.bridged else "127.0.0.1"
 
     @property
     def machine_address(self) -> str:
@@ -307,7 +313,7 @@ class Spec:
         return DNS_SERVICE_IP if self.bridged else ""
 
     def node_address(self, node: str) -> str:
-        return f"10.{64 + self.slot}.0.{10 + self._number(node)}" if self.bridged else "127.0.0.1"
+        return f"{self.prefix}.0.{10 + self._number(node)}" if self.bridged else "127.0.0.1"
 
     @property
     def node_network6(self) -> str:

@@ -47,7 +47,7 @@ def writing(path: Path, *, mode: int = 0o600, durable: bool = True) -> Iterator[
 
     The OSError of a full disk has ``path`` as its ``filename``.
     """
-    new = path.with_name(f".{path.name}.{os.getpid()}")
+    new = partial_path(path)
     try:
         with open(new, "w+b", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, mode)) as file:
             yield file
@@ -63,6 +63,11 @@ def writing(path: Path, *, mode: int = 0o600, durable: bool = True) -> Iterator[
         raise
     if durable:
         sync(path.parent)
+
+
+def partial_path(path: Path) -> Path:
+    """Return the name under which this process writes ``path`` until it is complete."""
+    return path.with_name(f".{path.name}.{os.getpid()}")
 
 
 def publish_tree(new: Path, target: Path, *, durable: bool = True) -> None:

@@ -135,7 +135,7 @@ NOT_BACKUPS = {
     ),
     "a hard link to elsewhere": repacked({"name": "x", "type": tarfile.LNKTYPE, "linkname": "../../demo/mine"}),
     "a volume that is a link": repacked({"name": f"{VOLUME}0", "type": tarfile.SYMTYPE, "linkname": "../.."}),
-    "a device": repacked({"name": f"{VOLUME}/null", "type": tarfile.CHRTYPE, "devmajor": 1, "devminor": 3}),
+    "a device among the keys": repacked({"name": "pki/null", "type": tarfile.CHRTYPE, "devmajor": 1, "devminor": 3}),
     "pid files": repacked({"name": "run", "type": tarfile.DIRTYPE}),
     "a name twice": repacked({"name": "pki/ca.key"}),
 }

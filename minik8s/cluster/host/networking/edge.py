@@ -15,6 +15,12 @@ from minik8s.componentbase.net import resolvconf
 PROTOCOL = 95
 #: The number on the routes of a cluster that an earlier version started.
 _EARLIER_PROTOCOL = 96
+#: By IP version, the largest private network. A VPN overrides the default route with larger ones, such as 0.0.0.0/1.
+_SHORTEST_PREFIX = {4: 8, 6: 7}
+
+
+def is_default(route: Route) -> bool:
+    return route.network.prefixlen < _SHORTEST_PREFIX[route.network.version]
 
 
 def reject_unassigned(netlink: Rtnetlink, cidr: str) -> None:
@@ -39,8 +45,8 @@ def uplinks(netlink: Rtnetlink, service_cidr: str) -> list[str]:
     services = ip_network(service_cidr)
     routes = netlink.routes(services.version)
     nameservers = (address(server, services.version) for server in resolvconf.nameservers(resolvconf.PATH))
-    has_route = any(route.network.prefixlen and route.network.overlaps(services) for route in routes)
+    has_route = any(not is_default(route) and route.network.overlaps(services) for route in routes)
     if has_route or any(server is not None and server in services for server in nameservers):
         return []
-    indexes = {route.index for route in routes if not route.network.prefixlen}
+    indexes = {route.index for route in routes if is_default(route)}
     return [link.name for link in netlink.links() if link.index in indexes]

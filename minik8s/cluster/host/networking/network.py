@@ -113,21 +113,45 @@ def free_slots(reserved: set[int], owner: str) -> list[int]:
 
     The bridge of the cluster in directory ``owner`` does not count as a use.
     """
+    routes = foreign_routes(owner)
+    return [slot for slot in unused_slots(reserved, owner) if not clash(f"10.{64 + slot}.0.0/16", routes)]
+
+
+def unused_slots(reserved: set[int], owner: str) -> list[int]:
+    """Return the slots that are not in ``reserved`` and whose bridge no other cluster has, whatever its subnet."""
+    with configuring() as netlink:
+        bridges = {link.name for link in netlink.links() if _is_foreign(link, owner)}
+    return [slot for slot in range(SLOTS) if slot not in reserved and f"mk8s{slot}" not in bridges]
+
+
+def foreign_routes(owner: str) -> list[tuple[Route, str]]:
+    """List the IPv4 routes, with their links' names, except default routes and those of the cluster in ``owner``."""
     with configuring() as netlink:
         links = netlink.links()
         routes = [route for route in netlink.routes(all_kinds=True) if route.protocol != edge.PROTOCOL]
-    taken = set(reserved)
-    for link in links:
-        number = link.name.removeprefix("mk8s")
-        if link.name != number and number.isdigit() and _is_foreign(link, owner):
-            taken.add(int(number))
-    own_indexes = {link.index for link in links if link.name.startswith("mk8s")}
-    networks = [route.network for route in routes if route.network.prefixlen and route.index not in own_indexes]
-    for slot in range(SLOTS):
-        subnet = ip_network(f"10.{64 + slot}.0.0/16")
-        if any(subnet.overlaps(network) for network in networks):
-            taken.add(slot)
-    return [slot for slot in range(SLOTS) if slot not in taken]
+    names = {link.index: link.name for link in links}
+    own = {link.index for link in links if link.name.startswith("mk8s") and not _is_foreign(link, owner)}
+    foreign = [route for route in routes if route.index not in own and not edge.is_default(route)]
+    return [(route, names.get(route.index, "")) for route in foreign]
+
+
+def clash(subnet: str, routes: list[tuple[Route, str]]) -> str:
+    """Describe the first of :func:`foreign_routes` that overlaps a subnet; empty if none does."""
+    wanted = ip_network(subnet)
+    for route, link in routes:
+        if wanted.overlaps(route.network):
+            return f"the route to {route.network}" + (f" on {link}" if link else "")
+    return ""
+
+
+def recover_subnets(spec: Spec) -> None:
+    """Set the subnet and the IP families of a cluster whose spec is lost from the routes of its bridge."""
+    with configuring() as netlink:
+        bridge = index_of(netlink, spec.bridge)
+        for route in netlink.routes():
+            if route.index == bridge and route.gateway is None:
+                spec.settings["subnet"] = str(ip_network((route.network.network_address, 16), strict=False))
+        spec.settings["dual"] = any(str(route.network) == spec.node_network6 for route in netlink.routes(6))
 
 
 def is_taken(spec: Spec, owner: str) -> bool:

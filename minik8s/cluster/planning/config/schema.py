@@ -36,7 +36,7 @@ IGNORED_FIELDS = {
     "kubeadmConfigPatchesJSON6902": _NO_KUBEADM,
     "containerdConfigPatches": _NO_CONTAINERD,
     "containerdConfigPatchesJSON6902": _NO_CONTAINERD,
-    "networking.podSubnet": "each cluster gets a subnet of its own, 10.64.0.0/16 or a later one",
+    "networking.podSubnet": "each cluster gets a subnet of its own, 10.64.0.0/16 or a later one; --subnet chooses it",
     "networking.serviceSubnet": "Services have 10.96.0.0/16",
     "networking.disableDefaultCNI": (
         "nodes connect their pods themselves, unless the kubelets have the flag cni-conf-dir"

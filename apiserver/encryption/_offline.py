@@ -1,0 +1,57 @@
+"""Decrypts and replaces stored values while no API server runs, for a cluster that changes its subnet or directory.
+
+    python -m minik8s.apiserver.encryption._offline CONFIG
+
+The input is a JSON object that maps keys of the store to ``[stored value, replacement]``, both in base64. The output
+maps them to the encrypted replacement or, where that is empty, to the decrypted value.
+"""
+
+import asyncio
+import sys
+from base64 import b64decode, b64encode
+from collections.abc import Callable
+from typing import TypeVar
+
+import orjson
+
+from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver.encryption import configuration
+from minik8s.apiserver.encryption.providers import KeyUnavailable
+
+_T = TypeVar("_T")
+
+
+async def _with_key(transform: Callable[[bytes, bytes], _T], value: bytes, key: bytes) -> _T:
+    try:
+        return transform(value, key)
+    except KeyUnavailable as missing:
+        await missing.fetch_key()
+        return transform(value, key)
+
+
+async def _transform(configured: list[configuration.ResourceKeys], key: bytes, stored: bytes, new: bytes) -> bytes:
+    for keys in configured:
+        for candidate in keys.keys:  # the key that opens the value is one that its resource accepts
+            alone = keys._replace(keys=(candidate,))
+            try:
+                plaintext, _ = await _with_key(alone.open, stored, key)
+            except ValueError:
+                continue
+            return await _with_key(alone.seal, new, key) if new else plaintext
+    raise ValueError(f"no configured key decrypts {key.decode()}")
+
+
+async def _main(path: str) -> None:
+    configured = configuration.read(path)
+    output = {}
+    for key, (stored, new) in orjson.loads(sys.stdin.buffer.read()).items():
+        value = await _transform(configured, key.encode(), b64decode(stored), b64decode(new))
+        output[key] = b64encode(value).decode()
+    sys.stdout.buffer.write(orjson.dumps(output))
+
+
+if __name__ == "__main__":
+    try:
+        asyncio.run(_main(sys.argv[1]))
+    except (ValueError, StatusError) as error:
+        sys.exit(str(error))

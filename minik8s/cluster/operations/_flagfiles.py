@@ -1,0 +1,86 @@
+"""The files that a cluster's configured flags name. They are the user's, but a restored cluster needs them too."""
+
+import hashlib
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import origin
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+FOLDER = "flag-files"
+#: The flag whose file a component writes.
+_AUDIT_LOG = "--audit-log-path"
+_YAML_VALUE = re.compile(r""":[ \t]+["']?(?:unix://)?([^\s"',}\]\0]+)""")
+
+
+def _paths(spec: Spec) -> Iterator[tuple[list[str], int, str, Path]]:
+    """Yield each flag that names a path on this machine: its list of arguments, its index, its name and the path."""
+    groups = {} if "layout" in spec.settings else spec.settings.get("flags", {})  # there the paths are a node's
+    for arguments in groups.values():
+        for index, argument in enumerate(arguments):
+            flag, _, value = argument.partition("=")
+            if value.startswith("/") and flag.endswith(("file", "config", "path", "dir")):
+                yield arguments, index, flag, Path(value)
+
+
+def path_of(spec: Spec, home: Home, flag: str) -> Path | None:
+    """Return where the file of a flag is now, also before the first ``up`` in another directory."""
+    former = origin.former(home.path) or str(home.path)
+    return next((_moved(path, former, home) for _, _, name, path in _paths(spec) if name == flag), None)
+
+
+def embed(spec: Spec, home: Home, location: str, progress: Progress) -> dict[str, Path]:
+    """Point the flags at copies in the cluster's directory, ``location``. Return the files to save, by their new names.
+
+    Name what the cluster refers to and a backup cannot hold.
+    """
+    files = {}
+    left_out = list(filter(None, spec.settings.get("upstream", {}).values()))
+    for arguments, index, flag, path in _paths(spec):
+        source = _moved(path, location, home)
+        if flag == _AUDIT_LOG:
+            continue
+        if not source.is_file():
+            left_out.append(f"{path} ({flag})")
+        else:
+            content = source.read_bytes()
+            name = f"{FOLDER}/{flag.lstrip('-')}-{hashlib.sha256(content).hexdigest()[:8]}{path.suffix}"
+            files[name] = source
+            arguments[index] = f"{flag}={location}/{name}"
+            for value in _YAML_VALUE.findall(content.decode(errors="replace")):
+                if os.path.exists(named := source.parent / value) and not named.is_dir():
+                    left_out.append(f"{named} (named in {path})")
+    for arguments in spec.settings.get("flags", {}).values():
+        for mounts in (argument.partition("=")[2] for argument in arguments if argument.startswith("--node-mounts=")):
+            left_out += [f"{mount.partition('=')[2].removesuffix(':ro')} (extraMounts)" for mount in mounts.split(",")]
+    for thing in dict.fromkeys(left_out):
+        progress.note(f"{thing} is not in the backup")
+    return files
+
+
+def relocate(spec: Spec, home: Home, former: str, progress: Progress, *, is_copy: bool) -> None:
+    """Make the flags follow a cluster from its ``former`` directory, and keep a copy out of its original's log."""
+    for arguments, index, flag, path in _paths(spec):
+        moved = _moved(path, former, home)
+        is_shared = is_copy and moved == path and not path.is_char_device()
+        if flag == _AUDIT_LOG and (is_shared or not moved.parent.is_dir()):
+            moved = home.log("audit")
+            progress.note(f"this cluster's audit log is {moved}, not {path}")
+        arguments[index] = f"{flag}={moved}"
+
+
+def missing(spec: Spec, home: Home, former: str) -> list[str]:
+    """Describe the flags' paths that a cluster, just restored from the directory ``former``, does not find."""
+    inputs = [(flag, path) for _, _, flag, path in _paths(spec) if flag != _AUDIT_LOG]
+    return [f"{path} ({flag})" for flag, path in inputs if not os.path.exists(_moved(path, former, home))]
+
+
+def _moved(path: Path, former: str, home: Home) -> Path:
+    for spelling in (path, Path(os.path.realpath(path))):
+        if spelling.is_relative_to(former):
+            return home.path / spelling.relative_to(former)
+    return path
