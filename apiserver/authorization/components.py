@@ -41,6 +41,8 @@ ROLES: tuple[Role, ...] = (
             may("patch", "nodes/status"),
             may("list patch watch", "services"),
             may("patch", "services/status"),
+            may("list watch", "customresourcedefinitions", "apiextensions.k8s.io"),
+            may("list watch", "gateways", _GATEWAYS),
             may("list watch", "endpointslices", "discovery.k8s.io"),
             may("create get update", "leases", "coordination.k8s.io"),
             EVENTS,

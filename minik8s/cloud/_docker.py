@@ -1,14 +1,17 @@
 """The cloud provider for a cluster whose nodes are containers on one Docker network, like cloud-provider-kind.
 
 A load balancer is a container that publishes the Service's ports on the host's 127.0.0.1 and relays them to its node
-ports. The provider must run in a container itself: load balancers get its image and its network.
+ports. The provider must run in a container itself: load balancers get its image and its network. Their backends
+are in a file, so that a change of nodes interrupts no connection.
 """
 
 import asyncio
+import io
 import ipaddress
 import logging
 import socket
-from collections.abc import Callable, Sequence
+import tarfile
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
 import docker
@@ -23,14 +26,17 @@ log = logging.getLogger(__name__)
 
 _ENGINE = "unix:///var/run/docker.sock"
 _HOST = "127.0.0.1"
-#: Container labels: the cluster's Docker network, the Service as ``namespace/name``, and the container's address.
+#: Container labels: the cluster's Docker network, the relay's key, and the container's address.
 _NETWORK = "minik8s.io/load-balancer-network"
 _SERVICE = "minik8s.io/load-balancer-service"
 _ADDRESS = "minik8s.io/load-balancer-address"
+_BACKENDS_FILE = "backends"
 _TIMEOUT_SECONDS = 60
 #: A shorter timeout at exit: an engine that is shutting down does not respond until this process has ended.
 _EXIT_PING_SECONDS = 10
 
+#: The protocol and port on the host -> the port of the backends.
+Ports = dict[tuple[str, int], int]
 _Result = TypeVar("_Result")
 
 
@@ -49,7 +55,10 @@ class DockerCloud:
         self._network = next(iter(own_container["NetworkSettings"]["Networks"]))
         self._pool = AddressPool(ipaddress.ip_network(pool))
         self._node_network = ipaddress.ip_network(node_network)
+        #: The keys of the relays that may have a container. A load balancer's is its Service's ``namespace/name``.
+        self.relays: set[str] = set()
         for entry in self._containers():
+            self.relays.add(entry["Labels"][_SERVICE])
             self._pool.claim(entry["Labels"][_SERVICE], "", parse_address(entry["Labels"][_ADDRESS], 4))
 
     @classmethod
@@ -79,42 +88,43 @@ class DockerCloud:
         key = key_of(service)
         try:
             ports = _node_ports(service)
-            address = str(self._pool.claim(key, "", None))
-        except (CloudError, Unavailable) as error:
+        except CloudError:
             await self.delete_balancer(key)
-            raise CloudError(str(error)) from None
-        targets = sorted(ip for node in nodes if (ip := self._address_of(node)))
-        await _in_thread(lambda: self._ensure_container(key, self._container_config(key, address, ports, targets)))
+            raise
+        await self.ensure_relay(key, ports, internal_ips(nodes))
         return [{"ip": _HOST, "ipMode": "Proxy"}]
 
+    async def ensure_relay(self, key: str, ports: Ports, backends: Iterable[str]) -> None:
+        """Publish ports on the host, and relay them to the first backend that answers. Raises :class:`CloudError`."""
+        try:
+            address = str(self._pool.claim(key, "", None))
+        except Unavailable as error:
+            raise CloudError(str(error)) from None
+        self.relays.add(key)
+        config = self._container_config(key, address, ports)
+        await _in_thread(lambda: self._ensure_container(key, config, _backends_archive(self.reachable(backends))))
+
     async def delete_balancer(self, key: str) -> None:
-        await _in_thread(lambda: self._remove(self._containers(key)))
-        self._pool.release(key)
+        if key in self.relays:
+            await _in_thread(lambda: self._remove(self._containers(key)))
+            self.relays.discard(key)
+            self._pool.release(key)
 
     def instance(self, node: str) -> Instance | None:
         return Instance(f"docker:///{node}")
 
-    def _address_of(self, node: Object) -> str:
-        """Return the Node's InternalIP if it lies in the node network; a Node could report any address."""
-        reported = (node.get("status") or {}).get("addresses") or ()
-        internal_ips = (
-            parse_address(entry.get("address"), 4) for entry in reported if entry.get("type") == "InternalIP"
-        )
-        return next((str(ip) for ip in internal_ips if ip is not None and ip in self._node_network), "")
+    def reachable(self, addresses: Iterable[str]) -> list[str]:
+        """Return the addresses that lie in the node network, sorted; an object's status could report any address."""
+        ips = (parse_address(address, 4) for address in addresses)
+        return sorted(str(ip) for ip in ips if ip is not None and ip in self._node_network)
 
-    def _container_config(
-        self, key: str, address: str, ports: dict[tuple[str, int], int], nodes: list[str]
-    ) -> dict[str, Any]:
-        """Build the container's configuration. Without nodes it holds the ports and relays nothing."""
-        mappings = [
-            f"{protocol}:0.0.0.0:{port}:" + "|".join(f"{node}:{node_port}" for node in nodes)
-            for (protocol, port), node_port in ports.items()
-            if nodes
-        ]
+    def _container_config(self, key: str, address: str, ports: Ports) -> dict[str, Any]:
+        mappings = [f"{protocol}:0.0.0.0:{port}:0.0.0.0:{target}" for (protocol, port), target in ports.items()]
+        flags = [f"--backends-file=/{_BACKENDS_FILE}", f"--publish={','.join(mappings)}"]
         bindings = {f"{port}/{protocol}": [{"HostIp": _HOST, "HostPort": str(port)}] for protocol, port in ports}
         return {
             "Image": self._image,
-            "Cmd": ["python", "-m", "minik8s.proxy.published", f"--publish={','.join(mappings)}"],
+            "Cmd": ["python", "-m", "minik8s.proxy.published", *flags],
             "Labels": {_NETWORK: self._network, _SERVICE: key, _ADDRESS: address},
             "ExposedPorts": {port: {} for port in bindings},
             "HostConfig": {
@@ -127,21 +137,24 @@ class DockerCloud:
             "NetworkingConfig": {"EndpointsConfig": {self._network: {"IPAMConfig": {"IPv4Address": address}}}},
         }
 
-    def _ensure_container(self, key: str, config: dict[str, Any]) -> None:
-        """Keep the Service's container if it runs with this configuration, and replace it otherwise."""
+    def _ensure_container(self, key: str, config: dict[str, Any], files: bytes) -> None:
+        """Keep the relay's container if it runs with this configuration, and replace it otherwise."""
         existing = self._containers(key)
-        if any(entry["State"] == "running" and self._has_config(entry["Id"], config) for entry in existing):
-            return
+        for entry in existing:
+            if entry["State"] == "running" and self._has_config(entry["Id"], config):
+                self._api.put_archive(entry["Id"], "/", files)
+                return
         self._remove(existing)
         name = f"{self._network}_lb_{key.replace('/', '_')}"
         container_id = self._api.create_container_from_config(config, name)["Id"]
+        self._api.put_archive(container_id, "/", files)
         try:
             self._api.start(container_id)
         except docker.errors.APIError as error:
             self._api.remove_container(container_id, force=True)
             ports = ", ".join(config["ExposedPorts"])
             raise CloudError(
-                f"cannot publish {ports} on {_HOST}; if a port is in use, free it or change the Service's: "
+                f"cannot publish {ports} on {_HOST}; if a port is in use, free it or choose another: "
                 f"{error.explanation}"
             ) from error
 
@@ -151,7 +164,7 @@ class DockerCloud:
         return actual == (config["Image"], config["Cmd"], config["HostConfig"]["PortBindings"])
 
     def _containers(self, key: str = "") -> list[dict[str, Any]]:
-        """List the containers of one Service, or of all."""
+        """List the containers of one relay, or of all."""
         labels = [f"{_NETWORK}={self._network}", f"{_SERVICE}={key}" if key else _SERVICE]
         return list(self._api.containers(all=True, filters={"label": labels}))
 
@@ -160,7 +173,23 @@ class DockerCloud:
             self._api.remove_container(entry["Id"], force=True)
 
 
-def _node_ports(service: Object) -> dict[tuple[str, int], int]:
+def internal_ips(nodes: Iterable[Object]) -> list[str]:
+    reported = (entry for node in nodes for entry in (node.get("status") or {}).get("addresses") or ())
+    return [entry.get("address") for entry in reported if entry.get("type") == "InternalIP"]
+
+
+def _backends_archive(addresses: list[str]) -> bytes:
+    """Return a tar archive with the file for a relay's ``--backends-file``."""
+    content = f"{' '.join(addresses)}\n".encode()
+    member = tarfile.TarInfo(_BACKENDS_FILE)
+    member.size = len(content)
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as archive:
+        archive.addfile(member, io.BytesIO(content))
+    return buffer.getvalue()
+
+
+def _node_ports(service: Object) -> Ports:
     """Map each ``(protocol, port)`` of a Service to its node port. Raises :class:`CloudError` if we cannot serve it."""
     spec = service["spec"]
     if spec.get("loadBalancerIP", _HOST) not in ("", _HOST):

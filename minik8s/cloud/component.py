@@ -58,11 +58,18 @@ async def _run(options: Options, provider: Provider) -> int:
             informers = InformerFactory(client, transform=_ownership.trim)
             services = ServiceController(client, informers, provider, enabled=options.load_balancers)
             nodes = CloudNodeController(client, informers, provider)
+            loops = [services.run, nodes.run]
+            if options.cloud_provider == "docker":
+                from minik8s.cloud._docker import DockerCloud
+                from minik8s.cloud._published import PortPublisher
+
+                assert isinstance(provider, DockerCloud)
+                loops.append(PortPublisher(client, informers, provider, services).run)
             health.add_check("apiserver", client.not_ready, ready_only=True)
             health.add_check("informer-sync", informers.unsynced, ready_only=True)
 
             async def lead() -> None:
-                await first_failure(services.run(), nodes.run())
+                await first_failure(*(loop() for loop in loops))
 
             # Informers back off for seconds; a starting API server is ready sooner.
             await client.wait_ready()

@@ -8,13 +8,15 @@ relays both ways: NodePorts listen on 127.0.0.1, and outbound traffic leaves thr
 """
 
 import asyncio
+import contextlib
 import re
 import resource
 import socket
 import sys
 import time
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.componentbase import logs, process
@@ -53,6 +55,7 @@ class Options(Serving, Logging):
         name="publish",
         read=_parse_mappings,
     )
+    backends_file: str = flag("", "file with one line of addresses, which replace those of the targets in --publish")
     network: str = flag("", "path of the nodes' network namespace, if the host has no route to it")
     way_out: int = flag(0, "port in that namespace to which outbound traffic is redirected for relaying")
     nodes: str = flag("", "nodes whose NodePorts to publish on 127.0.0.1, separated by |")
@@ -66,10 +69,26 @@ class _InOrder(Balancer):
         return list(self._endpoints)
 
 
-def _relay(protocol: str, targets: Iterable[tuple[str, int]]) -> "TcpRelay | UdpRelay":
+class _FromFile(Balancer):
+    """A balancer that takes its endpoints' addresses from a file, which it reads for each connection."""
+
+    def __init__(self, path: str) -> None:
+        super().__init__(time.monotonic)
+        self._path = Path(path)
+        self._addresses: list[str] = []
+
+    def choices(self, client_ip: str) -> list[Endpoint]:
+        with contextlib.suppress(FileNotFoundError):  # while the file is being replaced, it is missing or incomplete
+            line = self._path.read_text()
+            if line.endswith("\n"):
+                self._addresses = line.split()
+        return [replace(endpoint, ip=ip) for ip in self._addresses for endpoint in self._endpoints]
+
+
+def _relay(protocol: str, targets: Iterable[tuple[str, int]], backends_file: str = "") -> "TcpRelay | UdpRelay":
     from minik8s.proxy.relay import TcpRelay, UdpRelay
 
-    balancer = _InOrder(time.monotonic)
+    balancer = _FromFile(backends_file) if backends_file else _InOrder(time.monotonic)
     balancer.update([Endpoint(*t, local=True, ready=True, serving=True, terminating=False) for t in targets], 0)
     return TcpRelay(balancer) if protocol == "tcp" else UdpRelay(balancer)
 
@@ -93,7 +112,7 @@ async def run(options: Options) -> None:
         listener = await network.listen(socket.SOCK_STREAM, options.bind_address, options.secure_port)
     try:
         for protocol, address, port, targets in options.ways:
-            relay = _relay(protocol, targets)
+            relay = _relay(protocol, targets, options.backends_file)
             relays.append(relay)
             await relay.start(address, port)
         await server.start(listener)

@@ -1,5 +1,8 @@
 """The Compose provider's decisions, against a fake engine. ``tests/e2e/test_compose.py`` runs it on a real one."""
 
+import io
+import tarfile
+
 import pytest
 
 from minik8s.cloud._docker import DockerCloud
@@ -11,19 +14,24 @@ OWN = {"Image": "sha256:1", "NetworkSettings": {"Networks": {"cluster": {}}}}
 class FakeEngine:
     def __init__(self):
         self.configs = {}
+        self.backends = {}
         self.created = 0
 
     def containers(self, all, filters):
         def matches(labels):
             return {*filters["label"]} <= {*labels, *(f"{name}={value}" for name, value in labels.items())}
 
-        found = [(id, config["Labels"]) for id, config in self.configs.items() if matches(config["Labels"])]
+        found = [(id, config["Labels"]) for id, config in self.configs.copy().items() if matches(config["Labels"])]
         return [{"Id": id, "State": "running", "Labels": labels} for id, labels in found]
 
     def create_container_from_config(self, config, name):
         self.configs[name] = config
         self.created += 1
         return {"Id": name}
+
+    def put_archive(self, id, path, data):
+        with tarfile.open(fileobj=io.BytesIO(data)) as archive:
+            self.backends[id] = archive.extractfile("backends").read().decode().split()
 
     def start(self, id):
         pass
@@ -52,8 +60,18 @@ async def test_load_balancer_relays_only_to_addresses_of_the_node_network():
     engine = FakeEngine()
     await cloud(engine).ensure_balancer(service(), nodes("10.98.0.32", "192.0.2.1", "10.98.0.31"))
     (config,) = engine.configs.values()
-    assert config["Cmd"][-1] == "--publish=udp:0.0.0.0:53:10.98.0.31:30053|10.98.0.32:30053"
+    assert config["Cmd"][-1] == "--publish=udp:0.0.0.0:53:0.0.0.0:30053"
+    assert engine.backends == {"cluster_lb_default_web": ["10.98.0.31", "10.98.0.32"]}
     assert config["HostConfig"]["PortBindings"] == {"53/udp": [{"HostIp": "127.0.0.1", "HostPort": "53"}]}
+
+
+async def test_change_of_nodes_keeps_the_container():
+    engine = FakeEngine()
+    provider = cloud(engine)
+    await provider.ensure_balancer(service(), nodes("10.98.0.31", "10.98.0.32"))
+    await provider.ensure_balancer(service(), nodes("10.98.0.32"))
+    assert engine.created == 1
+    assert engine.backends == {"cluster_lb_default_web": ["10.98.0.32"]}
 
 
 async def test_restarted_provider_keeps_containers_and_does_not_reuse_their_addresses():

@@ -12,7 +12,6 @@ from minik8s.addons.ingress.controller import IngressController
 from minik8s.addons.ingress.downstream import ClientProtocol, Find, ProxyState
 from minik8s.addons.ingress.gatewayapi import GROUP
 from minik8s.addons.ingress.options import Options
-from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.health import HealthServer
@@ -20,7 +19,8 @@ from minik8s.componentbase.host import system
 from minik8s.componentbase.net.connection import CIPHERS, listen
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
-from minik8s.kubeclient import Client, Config, Informer
+from minik8s.kubeclient import Client, Config
+from minik8s.kubeclient.definitions import wait_established
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +62,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
         async def serve_gateways() -> None:
             """Run the Gateway controller once the Gateway API CRDs are installed."""
             if options.gateway_pool:
-                await _wait_for_gateway_api(client)
+                await wait_established(client, f"httproutes.{GROUP}")  # the last that we read of the standard manifest
             else:
                 await asyncio.Event().wait()
             from minik8s.addons.ingress.gatewayapi.controller import GatewayController
@@ -88,22 +88,6 @@ async def run(options: Options, world: World = MACHINE) -> None:
                     while proxy.busy:
                         await asyncio.sleep(0.02)
             await health.stop()
-
-
-async def _wait_for_gateway_api(client: Client) -> None:
-    """Wait until HTTPRoute is served; it is the last CRD of the standard manifest that the controller reads."""
-    definitions = Informer(
-        client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions"),
-        field_selector=f"metadata.name=httproutes.{GROUP}",
-    )
-    served = asyncio.Event()
-    definitions.on_any(lambda obj: served.set() if meta.condition_is_true(obj, "Established") else None)
-    watching = asyncio.create_task(definitions.run())
-    try:
-        await served.wait()
-    finally:
-        watching.cancel()
-        await asyncio.gather(watching, return_exceptions=True)
 
 
 def load_balancer_ingress(options: Options) -> Object:
