@@ -12,11 +12,13 @@ RUN for tool in ip iptables conntrack mount; do command -v "$tool" >/dev/null ||
 
 FROM system AS build
 # The dependencies are a layer of their own: a change of the code does not fetch them again.
+# Of the dashboard's, only the files in NiceGUI's wheel are used.
 COPY pyproject.toml dependencies.lock* minik8s/_installer/lock.py wheels* /wheels/
 WORKDIR /wheels
 RUN python3 -m venv /opt/venv \
     && if ls *.whl >/dev/null 2>&1; then printf '[global]\nno-index = yes\nfind-links = /wheels\n' >/opt/venv/pip.conf; fi \
     && python3 lock.py . docker otlp >/tmp/requirements \
+    && python3 lock.py . dashboard | grep ^nicegui >>/tmp/requirements \
     && /opt/venv/bin/pip --disable-pip-version-check install --quiet --no-cache-dir --no-deps --requirement /tmp/requirements
 # So are the field descriptions that `explain` shows.
 COPY apiserver/openapi/descriptions.py /tmp/

@@ -2,8 +2,8 @@
 # two controller managers (with leader election), and two nodes whose kubelets use this machine's Docker engine.
 #
 #   docker compose up                     builds the image the first time; `up --build` after a change
-#   kubectl --kubeconfig kubeconfig get nodes
-#   curl http://127.0.0.1:18080/          Ingresses; a LoadBalancer Service answers on its own port of 127.0.0.1
+#   docker compose exec admin mk8s apply -f examples/01-hello.yaml
+#   curl http://127.0.0.1:30080/          NodePorts, load balancers and Gateways answer on 127.0.0.1, Ingresses on 18080
 #   docker compose down --volumes         removes everything
 #
 # Without replicas: docker compose -f docker-compose.yml -f small.yml up
@@ -15,7 +15,8 @@
 # The cluster recovers from a crash or restart of any container, or of the engine. `stop` acts like shutting the nodes down: the pods'
 # containers get SIGTERM and are removed, their volumes and the store are kept. `down` does the same, and with --volumes removes the data too.
 #
-# Optional variables: MK8S_IMAGE, MK8S_BASE (the base image), MK8S_API_PORT, MK8S_HTTP_PORT and MK8S_HTTPS_PORT.
+# Optional variables: MK8S_IMAGE, MK8S_BASE (the base image), MK8S_API_PORT, MK8S_HTTP_PORT, MK8S_HTTPS_PORT,
+# MK8S_DASHBOARD_PORT and MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses).
 # Pods get addresses in 10.244.0.0/16.
 
 x-component: &component
@@ -27,6 +28,25 @@ x-component: &component
   depends_on:
     pki:
       condition: service_completed_successfully
+
+# Services stop before those they depend on, so a leader can still release its Lease. small.yml lacks the optional ones.
+x-apiserver: &apiserver
+  <<: *component
+  depends_on:
+    etcd-0: {condition: service_started}
+    etcd-1: &optional {condition: service_started, required: false}
+    etcd-2: *optional
+
+x-client: &client
+  <<: *component
+  depends_on: [apiserver-lb]
+
+# A startup probe for `up --wait`. The first check waits for success; later ones only find the file that records it.
+x-startup-probe: &startup-probe
+  start_period: 10s
+  interval: 15s
+  timeout: 5m
+  retries: 1
 
 x-kubelet: &kubelet
   <<: *component
@@ -40,12 +60,13 @@ x-kubelet: &kubelet
   extra_hosts: ["host.docker.internal:host-gateway"]
   # Set here because the proxy, which shares this network namespace, has no permission to set it.
   sysctls: {net.ipv4.conf.all.route_localnet: 1}
-  depends_on:
-    pki:
-      condition: service_completed_successfully
-    # admin stops after the kubelets, and removes what they leave in the engine.
-    admin:
-      condition: service_started
+  # admin stops after the kubelets, and removes what they leave in the engine.
+  depends_on: [apiserver-lb, admin]
+  healthcheck:
+    <<: *startup-probe
+    test: >-
+      test -e /dev/shm/ready ||
+      python -m minik8s.cluster.composed wait --kubeconfig=/pki/kubeconfig --node=$$NODE --ready-file=/dev/shm/ready
 
 # A node is a kubelet and a proxy in one network namespace. network_mode implies that the proxy starts after its kubelet and
 # restarts with it; naming the kubelet in depends_on would turn the restart off.
@@ -84,20 +105,32 @@ services:
     command: >-
       python -m minik8s.cluster.pki --folder /pki --replicas 2
       --member etcd-0 --member etcd-1 --member etcd-2
-      --apiserver apiserver-0=10.98.0.20 --apiserver apiserver-1=10.98.0.21
-      --node node-1=10.98.0.31 --node node-2=10.98.0.32 --addon ingress --addon cloud
-      --admin-server https://127.0.0.1:${MK8S_API_PORT:-6443}
+      --apiserver apiserver-0=${MK8S_SUBNET_PREFIX:-10.98.0}.20 --apiserver apiserver-1=${MK8S_SUBNET_PREFIX:-10.98.0}.21
+      --node node-1=${MK8S_SUBNET_PREFIX:-10.98.0}.31 --node node-2=${MK8S_SUBNET_PREFIX:-10.98.0}.32 --addon ingress --addon cloud
+      --control-plane-endpoint apiserver-lb --admin-server https://127.0.0.1:${MK8S_API_PORT:-6443}
 
-  # Writes the kubeconfig next to this file, and reports when the nodes are Ready.
+  # The place to run mk8s. Writes the kubeconfig next to this file, and reports when pods can run.
+  # It also gives each service that has an ADDRESS its routes to the pods, which an engine's network lacks.
   admin:
     <<: *component
     # After a crash of its own, the engine restarts nothing that is "unless-stopped". admin then starts the others.
     restart: on-failure
-    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
+    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER, NET_ADMIN, SYS_ADMIN, SYS_PTRACE]
+    security_opt: ["apparmor:unconfined"]
+    pid: host
     command: >-
-      sh -c 'exec python -m minik8s.cluster.composed admin --kubeconfig=/pki/kubeconfig --server=https://apiserver-0:6443
-      --beside=/project --pods=/pods --nodes=$$NODES'
-    environment: {NODES: "node-1,node-2"}
+      sh -c 'exec python -m minik8s.cluster.composed admin --kubeconfig=/pki/kubeconfig --server=https://apiserver-lb:6443
+      --beside=/project --pods=/pods --nodes=$$NODES --cluster-cidr=10.244.0.0/16 --ready-file=/dev/shm/ready'
+    environment:
+      NODES: node-1,node-2
+      MK8S_DASHBOARD_PUBLISHED_PORT: ${MK8S_DASHBOARD_PORT:-18001}
+      # Keeps Python from importing the clone in the working directory.
+      PYTHONSAFEPATH: "1"
+    working_dir: /project
+    ports: ["127.0.0.1:${MK8S_DASHBOARD_PORT:-18001}:${MK8S_DASHBOARD_PORT:-18001}"]
+    healthcheck:
+      <<: *startup-probe
+      test: until test -e /dev/shm/ready; do sleep 0.2; done
     stop_grace_period: 1m
     volumes:
       - pki-admin:/pki:ro
@@ -122,7 +155,7 @@ services:
     environment: &members
       MEMBERS: etcd-0=https://etcd-0:2380,etcd-1=https://etcd-1:2380,etcd-2=https://etcd-2:2380
     volumes: ["pki-etcd-0:/pki:ro", "etcd-0:/data"]
-    networks: {cluster: {ipv4_address: 10.98.0.10}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.10"}}
 
   etcd-1:
     <<: *component
@@ -130,7 +163,7 @@ services:
     hostname: etcd-1
     environment: *members
     volumes: ["pki-etcd-1:/pki:ro", "etcd-1:/data"]
-    networks: {cluster: {ipv4_address: 10.98.0.11}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.11"}}
 
   etcd-2:
     <<: *component
@@ -138,10 +171,10 @@ services:
     hostname: etcd-2
     environment: *members
     volumes: ["pki-etcd-2:/pki:ro", "etcd-2:/data"]
-    networks: {cluster: {ipv4_address: 10.98.0.12}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.12"}}
 
   apiserver-0:
-    <<: *component
+    <<: *apiserver
     command: &api-command >-
       sh -c 'exec python -m minik8s.apiserver
       --etcd-servers=$$STORE --etcd-cluster-id-file=/data/etcd-cluster-id --etcd-cafile=/pki/etcd/ca.crt
@@ -159,20 +192,30 @@ services:
       --authorization-mode=Node,RBAC
       --kubelet-client-certificate=/pki/apiserver-kubelet-client.crt --kubelet-client-key=/pki/apiserver-kubelet-client.key
       --kubelet-certificate-authority=/pki/ca.crt'
-    environment: {ADDRESS: 10.98.0.20, STORE: &store "https://etcd-0:2379,https://etcd-1:2379,https://etcd-2:2379"}
+    environment: {ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.20", STORE: &store "https://etcd-0:2379,https://etcd-1:2379,https://etcd-2:2379"}
     volumes: ["pki-apiserver-0:/pki:ro", "apiserver-0:/data"]
-    ports: ["127.0.0.1:${MK8S_API_PORT:-6443}:6443"]
-    networks: {cluster: {ipv4_address: 10.98.0.20}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.20"}}
 
   apiserver-1:
-    <<: *component
+    <<: *apiserver
     command: *api-command
-    environment: {ADDRESS: 10.98.0.21, STORE: *store}
+    environment: {ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.21", STORE: *store}
     volumes: ["pki-apiserver-1:/pki:ro", "apiserver-1:/data"]
-    networks: {cluster: {ipv4_address: 10.98.0.21}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.21"}}
+
+  # The one address of the API, for kubectl and for every component.
+  apiserver-lb:
+    <<: *component
+    depends_on:
+      apiserver-0: {condition: service_started}
+      apiserver-1: *optional
+    command: sh -c 'exec python -m minik8s.componentbase.loadbalancer --port=6443 --servers=$$SERVERS'
+    environment: {SERVERS: "${MK8S_SUBNET_PREFIX:-10.98.0}.20:6443,${MK8S_SUBNET_PREFIX:-10.98.0}.21:6443"}
+    ports: ["127.0.0.1:${MK8S_API_PORT:-6443}:6443"]
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.19"}}
 
   scheduler-0: &scheduler
-    <<: *component
+    <<: *client
     command: &scheduler-command >-
       sh -c 'exec python -m minik8s.scheduler --kubeconfig=/pki/kubeconfig --leader-elect=true
       --bind-address=127.0.0.1 --secure-port=10259
@@ -187,7 +230,7 @@ services:
     volumes: ["pki-scheduler-1:/pki:ro"]
 
   controllers-0: &controllers
-    <<: *component
+    <<: *client
     command: >-
       sh -c 'exec python -m minik8s.controllers --kubeconfig=/pki/kubeconfig --leader-elect=true
       --bind-address=127.0.0.1 --secure-port=10257
@@ -217,13 +260,9 @@ services:
       --tls-cert-file=/pki/kubelet-server.crt --tls-private-key-file=/pki/kubelet-server.key
       --client-ca-file=/pki/ca.crt'
     # mk8s.local/host gives pods the node's own programs, which here means this image.
-    environment: {NODE: node-1, ADDRESS: 10.98.0.31, MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
+    environment: {NODE: node-1, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.31", MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
     volumes: ["pki-node-1:/pki:ro", *engine, *pods]
-    # For the service ingress.
-    ports:
-      - 127.0.0.1:${MK8S_HTTP_PORT:-18080}:${MK8S_HTTP_PORT:-18080}
-      - 127.0.0.1:${MK8S_HTTPS_PORT:-18443}:${MK8S_HTTPS_PORT:-18443}
-    networks: {cluster: {ipv4_address: 10.98.0.31}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.31"}}
 
   node-1-proxy:
     <<: *proxy
@@ -238,9 +277,9 @@ services:
   node-2:
     <<: *kubelet
     command: *kubelet-command
-    environment: {NODE: node-2, ADDRESS: 10.98.0.32, MK8S_HOST_IMAGE: *host-image}
+    environment: {NODE: node-2, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.32", MK8S_HOST_IMAGE: *host-image}
     volumes: ["pki-node-2:/pki:ro", *engine, *pods]
-    networks: {cluster: {ipv4_address: 10.98.0.32}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.32"}}
 
   node-2-proxy:
     <<: *proxy
@@ -249,32 +288,37 @@ services:
     environment: {NODE: node-2}
     volumes: ["pki-node-2-proxy:/pki:ro"]
 
-  # The ingress controller connects to pods directly, so it runs in a node's network namespace.
+  # Serves Ingresses on two ports, and each Gateway on an address of its own.
   ingress:
-    <<: *component
-    network_mode: service:node-1
+    <<: *client
     cap_add: [NET_BIND_SERVICE]
     command: >-
       python -m minik8s.addons.ingress --kubeconfig=/pki/kubeconfig --publish-status-address=127.0.0.1
       --http-port=${MK8S_HTTP_PORT:-18080} --https-port=${MK8S_HTTPS_PORT:-18443}
       --tls-cert-file=/pki/ingress-server.crt --tls-private-key-file=/pki/ingress-server.key
+      --gateway-pool=${MK8S_SUBNET_PREFIX:-10.98.0}.64/26
+    environment: {ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.41", ADDRESS_POOL: "${MK8S_SUBNET_PREFIX:-10.98.0}.64/26"}
     volumes: ["pki-ingress:/pki:ro"]
+    ports:
+      - 127.0.0.1:${MK8S_HTTP_PORT:-18080}:${MK8S_HTTP_PORT:-18080}
+      - 127.0.0.1:${MK8S_HTTPS_PORT:-18443}:${MK8S_HTTPS_PORT:-18443}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.41"}}
 
-  # Runs a container for each LoadBalancer Service, which publishes the Service's ports on 127.0.0.1.
+  # Runs a container for each NodePort Service, load balancer and Gateway, which publishes its ports on 127.0.0.1.
   cloud:
-    <<: *component
+    <<: *client
     command: >-
       python -m minik8s.cloud --kubeconfig=/pki/kubeconfig --leader-elect=false
-      --cloud-provider=docker --load-balancer-pool=10.98.0.128/25 --node-network=10.98.0.0/24
+      --cloud-provider=docker --load-balancer-pool=${MK8S_SUBNET_PREFIX:-10.98.0}.128/25 --node-network=${MK8S_SUBNET_PREFIX:-10.98.0}.0/24
     stop_grace_period: 1m
     volumes: ["pki-cloud:/pki:ro", *engine]
-    networks: {cluster: {ipv4_address: 10.98.0.40}}
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.40"}}
 
 networks:
   cluster:
     ipam:
       config:
-        - subnet: 10.98.0.0/24
+        - subnet: ${MK8S_SUBNET_PREFIX:-10.98.0}.0/24
 
 volumes:
   pki:

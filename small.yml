@@ -19,6 +19,7 @@ services:
       - pki
   etcd-0: {environment: {MEMBERS: "etcd-0=https://etcd-0:2380"}}
   apiserver-0: {environment: {STORE: "https://etcd-0:2379"}}
+  apiserver-lb: {environment: {SERVERS: "${MK8S_SUBNET_PREFIX:-10.98.0}.20:6443"}}
   admin: {environment: {NODES: node-1}}
   etcd-1: *absent
   etcd-2: *absent

@@ -5,6 +5,7 @@ The port is another origin than the dashboard's, so what the application serves 
 
 import asyncio
 import contextlib
+import os
 from collections.abc import AsyncGenerator
 
 from minik8s.apimachinery import meta
@@ -17,11 +18,19 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 
+#: The variable that names the one port which the browser can reach, if the dashboard runs in a container.
+PUBLISHED_PORT = "MK8S_DASHBOARD_PUBLISHED_PORT"
+
 
 async def forward(session: Session, path: str, port: str) -> AsyncGenerator[bytes, None]:
     """Yield the number of a local port that leads to a port of the Service, Pod or workload at ``path``, and serve it
     until cancelled. Each connection chooses its pod, so the port outlasts a rollout. Raises CliError if none runs.
     """
+    if os.environ.get(PUBLISHED_PORT):
+        raise CliError(
+            "a dashboard in a container cannot open ports on your machine: "
+            "give the application a NodePort Service, or run ./mk8s dashboard outside the container"
+        )
     connections: set[asyncio.Task[None]] = set()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import uvicorn
 
 from minik8s.cli.dashboard import libraries
+from minik8s.cli.dashboard._forwarding import PUBLISHED_PORT
 from minik8s.cli.dashboard.gateway import Gateway
 from minik8s.cli.dashboard.guard import Guard
 from minik8s.cli.util.errors import CliError, UsageError
@@ -63,13 +64,21 @@ async def dashboard(session: Session, options: DashboardOptions) -> int:
 
 
 def _listen(port: int) -> socket.socket:
+    host = "127.0.0.1"
+    if published := os.environ.get(PUBLISHED_PORT):
+        if str(port) not in ("0", published):
+            raise UsageError(f"this container publishes only port {published}; MK8S_DASHBOARD_PORT changes that")
+        # The engine forwards the host's 127.0.0.1 to the container's own address.
+        host = "0.0.0.0"
+        port = int(published)
     if not 0 <= port <= 65535:
         raise UsageError(f"--port must be between 0 and 65535, not {port}")
     try:
-        return socket.create_server(("127.0.0.1", port))
+        return socket.create_server((host, port))
     except OSError as error:
         why = socketerror.reason(error)
-        raise CliError(f"cannot listen on 127.0.0.1:{port}: {why}; without --port, a free port is chosen") from None
+        advice = "stop the dashboard that runs already" if published else "without --port, a free port is chosen"
+        raise CliError(f"cannot listen on {host}:{port}: {why}; {advice}") from None
 
 
 async def _require_page(session: Session) -> None:

@@ -15,7 +15,7 @@ DASHBOARD = (
         """
         mk8s dashboard
         mk8s dashboard --as jane -n shop             # what this user would see
-        mk8s dashboard --kubeconfig kubeconfig       # the cluster of docker compose
+        mk8s dashboard --kubeconfig FILE             # another cluster
         mk8s dashboard --open=false --port 8002      # on a server, for ssh -L 8002:127.0.0.1:8002
         """,
     ),

@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from minik8s.proxy.published.__main__ import Options, main, run
+from minik8s.proxy.published.__main__ import Options, _relay, main, run
 from tests.ports import free_ports
 from tests.waiting import connected
 
@@ -54,3 +54,20 @@ async def test_tcp_and_udp_are_relayed_to_the_first_reachable_target() -> None:
             running.cancel()
             await asyncio.gather(running, return_exceptions=True)
             server.close()
+
+
+def test_backends_follow_their_file_and_survive_its_replacement(tmp_path):
+    file = tmp_path / "backends"
+    balancer = _relay("tcp", [("0.0.0.0", 80)], str(file))._balancer
+
+    def backends():
+        return [endpoint.address for endpoint in balancer.choices("127.0.0.1")]
+
+    file.write_text("127.0.0.2 127.0.0.3\n")
+    assert backends() == ["127.0.0.2:80", "127.0.0.3:80"]
+    file.write_text("127.0")
+    assert len(backends()) == 2
+    file.unlink()
+    assert len(backends()) == 2
+    file.write_text("\n")
+    assert backends() == []

@@ -43,10 +43,11 @@ class Component:
 
 
 def components(options: argparse.Namespace) -> list[Component]:
-    """List the components that the command line asks for. Clients are spread over the API servers."""
-    urls = [f"https://{name}:6443" for name, _ in options.apiserver]
+    """List the components that the command line asks for. Without a load balancer, each client gets one server."""
+    endpoint = getattr(options, "control_plane_endpoint", "")
+    urls = [f"https://{endpoint or name}:6443" for name, _ in options.apiserver]
     wanted = [_member(name) for name in options.member]
-    wanted += [_api_server(name, address) for name, address in options.apiserver]
+    wanted += [_api_server(name, address, endpoint) for name, address in options.apiserver]
     for number in range(options.replicas):
         url = urls[number % len(urls)]
         wanted += [_scheduler(f"scheduler-{number}", url), _controllers(f"controllers-{number}", url)]
@@ -67,8 +68,8 @@ def _member(name: str) -> Component:
     return Component(name, tuple(requests), ("etcd/ca.crt",))
 
 
-def _api_server(name: str, address: str) -> Component:
-    sans = tuple(dict.fromkeys((*_SERVICE, *_LOCAL, KUBERNETES_SERVICE_IP, name, address)))
+def _api_server(name: str, address: str, endpoint: str) -> Component:
+    sans = tuple(dict.fromkeys((*_SERVICE, *_LOCAL, KUBERNETES_SERVICE_IP, name, address, endpoint or name)))
     requests = (
         Request("apiserver", "kube-apiserver", sans=sans, server=True),
         Request("apiserver-etcd-client", "kube-apiserver-etcd-client", client=True, authority="etcd/ca"),
@@ -130,9 +131,7 @@ def _named(text: str) -> tuple[str, str]:
 
 
 def main(argv: list[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(
-        prog="python -m minik8s.cluster.pki", description=__doc__, allow_abbrev=False
-    )
+    parser = argparse.ArgumentParser(prog="python -m minik8s.cluster.pki", description=__doc__, allow_abbrev=False)
     parser.add_argument("--folder", required=True, type=Path)
     parser.add_argument("--name", default="compose", help="the cluster's name in kubeconfigs")
     parser.add_argument("--member", action="append", default=[], help="a member of the store")
@@ -144,6 +143,9 @@ def main(argv: list[str] | None = None) -> int:
         default=[],
         choices=tuple(_ADDONS),
         help="the ingress controller or the cloud-controller-manager",
+    )
+    parser.add_argument(
+        "--control-plane-endpoint", default="", metavar="HOST", help="a load balancer in front of the API servers"
     )
     parser.add_argument("--replicas", type=int, default=1, help="the number of schedulers and of controller managers")
     parser.add_argument(

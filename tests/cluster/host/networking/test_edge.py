@@ -15,7 +15,7 @@ import pytest
 
 from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.machines import routing, wireguard
-from minik8s.cluster.providers.compose import composed
+from minik8s.cluster.providers.compose import _node
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.net import resolvconf
@@ -130,7 +130,7 @@ def test_joined_machine_rejects_unassigned_service_addresses() -> None:
 
 
 def test_compose_node_rejects_unassigned_addresses() -> None:
-    composed._reject_unassigned_addresses(["--node-ip=192.0.2.2", "--cluster-cidr=10.64.0.0/16"])
+    _node._reject_unassigned_addresses(["--node-ip=192.0.2.2", "--cluster-cidr=10.64.0.0/16"])
     assert [address for address in (OUTSIDE, SERVICE, POD) if reaches(MACHINE, address)] == [OUTSIDE]
 
 

@@ -9,7 +9,8 @@ import pytest
 import yaml
 from docker.errors import APIError
 
-from minik8s.cluster.providers.compose import composed
+from minik8s import TOP_LEVEL
+from minik8s.cluster.providers.compose import _kubeconfig, _shutdown
 from minik8s.cluster.providers.compose.composed import write_kubeconfig
 from tests.conftest import REPOSITORY
 
@@ -24,13 +25,13 @@ OURS = b"""{
 def test_compose_removes_only_an_unchanged_kubeconfig_and_keeps_the_users_changes(tmp_path: Path) -> None:
     target = tmp_path / "kubeconfig"
     write_kubeconfig(OURS, target)
-    composed._remove_kubeconfig(OURS, target)
+    _kubeconfig.remove_kubeconfig(OURS, target)
     assert not target.exists()
     changed = yaml.safe_load(OURS)
     changed["contexts"][0]["context"]["namespace"] = "shop"
     changed["clusters"].append({"name": "work", "cluster": {"server": "https://work"}})
     target.write_text(yaml.safe_dump(changed).replace("bmV3", "b2xk"))
-    composed._remove_kubeconfig(OURS, target)
+    _kubeconfig.remove_kubeconfig(OURS, target)
     write_kubeconfig(OURS, target)
     assert yaml.safe_load(target.read_text()) == changed
 
@@ -78,8 +79,15 @@ def test_small_compose_override_has_one_of_each_component() -> None:
     assert set(changes) <= set(services)
     assert left == {
         *("pki", "admin", "etcd-0", "apiserver-0", "scheduler-0", "controllers-0", "node-1", "node-1-proxy"),
-        *("ingress", "cloud"),
+        *("ingress", "cloud", "apiserver-lb"),
     }
+
+
+def test_source_override_mounts_every_package_into_every_service():
+    services = yaml.safe_load((REPOSITORY / "docker-compose.yml").read_text())["services"]
+    changes = yaml.safe_load((REPOSITORY / "source.yml").read_text())["services"]
+    mounts = {f"./{name}:/source/{name}:ro" for name in ("minik8s", *TOP_LEVEL)}
+    assert {name: set(change["volumes"]) for name, change in changes.items()} == dict.fromkeys(services, mounts)
 
 
 class EngineThatRefusesNode:
@@ -104,10 +112,10 @@ class EngineThatRefusesNode:
 
 def test_service_that_the_engine_refuses_does_not_keep_the_others_down(tmp_path, monkeypatch):
     engine = EngineThatRefusesNode()
-    monkeypatch.setattr(composed, "_engine", lambda: contextlib.nullcontext(engine))
+    monkeypatch.setattr(_shutdown, "engine", lambda: contextlib.nullcontext(engine))
     interrupted = tmp_path / "interrupted"
     interrupted.touch()
     with pytest.raises(SystemExit, match=r"does not start node-1: id already in use\n.*--force-recreate"):
-        composed._resume(interrupted)
+        _shutdown.resume(interrupted)
     assert engine.started == ["etcd-0"]
     assert interrupted.exists(), "the next start tries again"

@@ -1,0 +1,141 @@
+"""The ``admin`` service, which is the first to start and the last to stop.
+
+It writes the kubeconfigs, runs the route controller, and reports when pods can run.
+"""
+
+import argparse
+import asyncio
+import signal
+import socket
+import time
+from functools import partial
+from pathlib import Path
+from typing import NoReturn
+
+import orjson
+
+from minik8s.cluster.certs.kubeconfig import update
+from minik8s.cluster.providers.compose import _containers, _readiness, _shutdown
+from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig
+from minik8s.cluster.providers.compose._network import RouteController
+from minik8s.componentbase import logs, process
+from minik8s.kubeclient import Client, Config, Informer
+from minik8s.kubeclient.informer import without_managed_fields
+
+_WORKING_DIRECTORY = "com.docker.compose.project.working_dir"
+_NEXT_STEPS = """
+The cluster is up, {nodes} Ready. Next, in another terminal:
+  docker compose exec admin mk8s apply -f examples/01-hello.yaml
+  curl http://127.0.0.1:30080/
+  docker compose exec admin mk8s dashboard
+For kubectl: {use}
+To remove everything: docker compose down --volumes
+"""
+
+
+def run(options: argparse.Namespace) -> int:
+    logs.setup(0)
+    content = options.kubeconfig.read_bytes()
+    exported = options.beside / "kubeconfig"
+    signal.signal(signal.SIGTERM, _exit_on_signal)
+    signal.signal(signal.SIGINT, _exit_on_signal)
+    _write_own_kubeconfig(content, options.server)
+    if (options.pods / _shutdown.INTERRUPTED).exists():
+        _shutdown.resume(options.pods / _shutdown.INTERRUPTED)  # if this fails, the engine restarts us
+    try:
+        usage_hint = "export KUBECONFIG=$PWD/kubeconfig"
+        try:
+            write_kubeconfig(content, exported)
+        except OSError as error:
+            print(f"no kubeconfig beside the Compose file: {error.strerror}", flush=True)
+            usage_hint = f"docker compose exec -T admin cat {options.kubeconfig} > FILE && export KUBECONFIG=FILE"
+        message = _NEXT_STEPS.format(nodes=options.nodes.replace(",", ", "), use=usage_hint)
+        return process.run(_serve(options, message + _other_clone_note(options.pods / "project-directory")))
+    finally:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        _shutdown.clean_up(options.pods, exported, content)
+
+
+def _exit_on_signal(*_: object) -> NoReturn:
+    raise SystemExit(0)
+
+
+def _write_own_kubeconfig(content: bytes, server: str) -> None:
+    """Write the default kubeconfig for the commands that users run in this container."""
+    kubeconfig = orjson.loads(content)
+    kubeconfig["clusters"][0]["cluster"]["server"] = server
+    directory = Path.home() / ".kube"
+    directory.mkdir(mode=0o700, exist_ok=True)
+    update(directory / "config", kubeconfig)
+
+
+def _other_clone_note(record: Path) -> str:
+    """Record the project's directory, and return a note if this cluster was last started from another."""
+    with _containers.engine() as api:
+        directory = api.inspect_container(socket.gethostname())["Config"]["Labels"].get(_WORKING_DIRECTORY, "")
+    previous = record.read_text() if record.exists() else directory
+    record.write_text(directory)
+    if previous == directory:
+        return ""
+    return (
+        f"Note: this is the cluster that was started from {previous}, whose project has the same name.\n"
+        "For a cluster of its own, see 'Two clusters' in docs/user/compose.md.\n"
+    )
+
+
+async def _serve(options: argparse.Namespace, message: str) -> None:
+    began = time.time()
+    config = Config.load(str(options.kubeconfig))._replace(server=options.server)
+    async with Client(config, user_agent="mk8s-compose", timeout=10.0) as client:
+        nodes = Informer(client.resource("v1", "nodes"), transform=without_managed_fields)
+        routes = RouteController(nodes, options.cluster_cidr) if options.cluster_cidr else None
+        api_ready = asyncio.Event()
+
+        async def check_api_server() -> str:
+            await client.request("GET", "/readyz")
+            api_ready.set()
+            return ""
+
+        async def watch_nodes() -> None:
+            await api_ready.wait()
+            await nodes.run()
+
+        async def check_network() -> str:
+            await _add_ingress_class(client, options.pods / "ingress-class.done")
+            await nodes.wait_synced()
+            return "" if routes is None or routes.is_synced else "the routes to the pods are missing"
+
+        async def report() -> None:
+            await _readiness.wait_for("the API server", check_api_server)
+            await _readiness.wait_for("the control plane", partial(_readiness.check_control_plane, client, began))
+            for name in options.nodes.split(","):
+                await _readiness.wait_for(name, partial(_readiness.check_node, client, name))
+            await _readiness.wait_for("the network", check_network)
+            print(message, flush=True)
+            if options.ready_file:
+                options.ready_file.touch()
+            await asyncio.Event().wait()
+
+        loops = [report(), watch_nodes()]
+        if routes:
+            loops.append(routes.run())
+        await process.first_failure(*loops)
+
+
+async def _add_ingress_class(client: Client, marker: Path) -> None:
+    """Create the default IngressClass in a cluster that predates Compose's ingress controller and has no class.
+
+    The API server creates it only in a new cluster. The file ``marker`` records this, so a deleted class stays deleted.
+    """
+    if marker.exists():
+        return
+    classes = client.resource("networking.k8s.io/v1", "ingressclasses")
+    if not (await classes.list())["items"]:
+        metadata = {"name": "standard", "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}}
+        head = {"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": metadata}
+        await classes.create({**head, "spec": {"controller": "minik8s.io/ingress"}})
+        print(
+            "Ingresses are served now. For an older one without a class, set spec.ingressClassName: standard",
+            flush=True,
+        )
+    marker.touch()

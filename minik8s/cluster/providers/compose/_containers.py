@@ -1,0 +1,62 @@
+"""Lets a Compose service find its own container, the other services and its volumes in the host's engine."""
+
+import contextlib
+import fcntl
+import os
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+ENGINE = "unix:///var/run/docker.sock"
+_PROJECT = "com.docker.compose.project"
+SERVICE = "com.docker.compose.service"
+#: Only services have this label. The two above are also on the image, and so on its pods.
+ONE_OFF = "com.docker.compose.oneoff"
+#: Tells a kubelet, and its purge, to work in the mount namespace of the engine's host.
+CONTAINERIZED = {"MK8S_CONTAINERIZED": "1"}
+#: An engine that is shutting down does not answer, and waits for us.
+EXIT_TIMEOUT = 10
+
+
+@contextlib.contextmanager
+def engine(timeout: int = 60) -> Iterator[Any]:
+    """Yield a ``docker.APIClient``. Any failure to reach the engine, or error from it, is an OSError."""
+    import docker
+
+    try:
+        with docker.APIClient(base_url=ENGINE, version="auto", timeout=timeout) as api:
+            yield api
+    except docker.errors.DockerException as error:
+        raise OSError(f"the Docker engine: {error}") from error
+
+
+def host_path_of(folder: str) -> str:
+    """Return the host path of a volume mounted in this container, which the engine needs to mount it into another."""
+    with engine() as api:
+        return host_path(api, folder)
+
+
+def host_path(api: Any, folder: str) -> str:
+    mounts = api.inspect_container(socket.gethostname())["Mounts"]
+    return str(next(mount["Source"] for mount in mounts if mount["Destination"] == folder))
+
+
+def services(api: Any, own: dict[str, Any]) -> list[dict[str, Any]]:
+    """List the containers of all services in the Compose project of the inspected container ``own``."""
+    labels = [f"{_PROJECT}={own['Config']['Labels'][_PROJECT]}", f"{ONE_OFF}=False"]
+    return list(api.containers(all=True, filters={"label": labels}))
+
+
+def lock_node(directory: Path, *, wait: bool) -> int | None:
+    """Take the lock that a node's kubelet holds for as long as it runs, and return its file descriptor.
+
+    Return None if it is held and ``wait`` is false.
+    """
+    lock = os.open(f"{directory}.lock", os.O_RDWR | os.O_CREAT, 0o600)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX if wait else fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(lock)
+        return None
+    return lock

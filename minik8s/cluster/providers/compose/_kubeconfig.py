@@ -1,0 +1,41 @@
+"""Writes and removes the kubeconfig beside the Compose file, which the user may have changed."""
+
+import errno
+import os
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from minik8s.cluster.certs.kubeconfig import update
+
+
+def write_kubeconfig(content: bytes, target: Path) -> None:
+    """Write our entries into the kubeconfig, owned by the owner of its directory. Raises OSError, also if an unrelated
+    file has that name.
+    """
+    kubeconfig = orjson.loads(content)
+    names = [cluster["name"] for cluster in _read_kubeconfig(target).get("clusters") or []]
+    if os.path.lexists(target) and kubeconfig["current-context"] not in names:
+        raise FileExistsError(errno.EEXIST, "another file has that name")
+    update(target, kubeconfig)
+    owner = target.parent.stat()
+    os.chown(target, owner.st_uid, owner.st_gid, follow_symlinks=False)
+
+
+def _read_kubeconfig(path: Path) -> dict[str, Any]:
+    """Return the kubeconfig in a regular file; empty for anything else."""
+    from minik8s.componentbase.auth import kubeconfigfile
+
+    if path.is_symlink() or not path.is_file():
+        return {}
+    try:
+        return kubeconfigfile.read(str(path))
+    except kubeconfigfile.ConfigError:
+        return {}
+
+
+def remove_kubeconfig(content: bytes, target: Path) -> None:
+    """Remove the kubeconfig, unless the user has changed it."""
+    if _read_kubeconfig(target) == orjson.loads(content):
+        target.unlink()
