@@ -7,6 +7,8 @@
 #   ./mk8s get pvc,pv
 #   ./mk8s delete statefulset/visits pvc/data-visits-0   # deletes the data
 #
+# Without root, and under Compose, the address is 127.0.0.1.
+#
 # The claim names no class, so it gets the default one, `standard`: a directory on the node where its first pod is scheduled.
 # Later pods are scheduled to the same node.
 apiVersion: apps/v1

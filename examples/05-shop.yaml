@@ -7,6 +7,7 @@
 #   ./mk8s scale deployment/shop --replicas=3
 #
 # `up` prints your addresses; they differ from these without root, or with several clusters.
+# Under Compose they are 127.0.0.1:18080 and 127.0.0.1:8080.
 # To see it in a browser, add `10.64.0.10 shop.example` to /etc/hosts. For HTTPS, give it a certificate:
 #
 #   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN=shop.example \

@@ -7,6 +7,7 @@
 #   curl -H 'Host: shop.example' http://10.64.2.1/api/prices
 #   curl -i -H 'Host: shop.example' http://10.64.2.1/prices       # redirects to /api/prices
 #
+# Under Compose it also answers on 127.0.0.1, if its port is free.
 # `kubectl describe httproute shop` shows which Gateways accepted the route, and why others did not.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass

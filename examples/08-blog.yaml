@@ -9,6 +9,7 @@
 #   while :; do curl -s -H 'Host: blog.example' http://10.64.0.10/ >/dev/null; done
 #   ./mk8s delete pod blog-db-0                          # the posts survive
 #
+# Under Compose, the nodes have no MariaDB: use an image with it and python3, and the address 127.0.0.1:18080.
 # Each pod here needs an address of its own. `up` warns if this machine cannot provide that.
 apiVersion: v1
 kind: Secret

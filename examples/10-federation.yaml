@@ -9,6 +9,7 @@
 #   ./mk8s down --name east                      # its replicas move to west
 #   ./mk8s up --name east                        # and back
 #
+# It needs three clusters that reach each other, which one Compose stack does not provide.
 # Each pod here needs an address of its own. `up` warns if this machine cannot provide that.
 apiVersion: federation.minik8s.io/v1alpha1
 kind: OverridePolicy

@@ -86,7 +86,7 @@ class Composed:
 
 @contextlib.contextmanager
 def compose_stack(parent: Path, *images: str) -> Iterator[Composed]:
-    """Run ``docker compose up --detach`` in ``parent/clone``, with ``images`` copied from the machine's engine.
+    """Run ``docker compose up --wait`` in ``parent/clone``, with ``images`` copied from the machine's engine.
 
     ``DOCKER_HOST`` names the stack's engine meanwhile. Ports are published in the namespace ``engine.network``.
     """
@@ -96,6 +96,6 @@ def compose_stack(parent: Path, *images: str) -> Iterator[Composed]:
         engine.copy_images(BASE, *images)
         patch.setenv("DOCKER_HOST", engine.host)
         stack = Composed(folder, engine)
-        up = ("sh", "-c", '"$@" up --detach 2>&1', "-", *stack.compose_command)
+        up = ("sh", "-c", '"$@" up --wait 2>&1', "-", *stack.compose_command)
         stack.first_up = run(*up, folder=folder, timeout=900)
         yield stack

@@ -6,7 +6,9 @@ The tests share one cluster, on an engine of their own, and run in order.
 import ipaddress
 import json
 import os
+import re
 import stat
+import subprocess
 import time
 from collections.abc import Iterator
 from functools import partial
@@ -84,15 +86,41 @@ def test_first_up_builds_the_image_without_trying_to_pull_it(composed: Composed)
     assert "pull" not in composed.first_up.lower()
 
 
-def test_the_last_service_says_what_to_type_next(composed: Composed) -> None:
-    def said() -> str:
-        return run("docker", "logs", container_of("admin"))
-
-    eventually(lambda: "node-1, node-2 Ready" in said(), "nodes are Ready", 120, interval=0.5)
-    assert "export KUBECONFIG=$PWD/kubeconfig" in said()
+def test_up_returns_with_ready_nodes_and_a_kubeconfig(composed: Composed) -> None:
+    composed.kubectl("wait", "--for=condition=Ready", "--timeout=0", "node/node-1", "node/node-2")
+    assert "export KUBECONFIG=$PWD/kubeconfig" in admin_log_since_its_start()
     found = composed.kubeconfig.stat()
     assert (found.st_uid, found.st_gid, stat.S_IMODE(found.st_mode)) == (OWNER, OWNER, 0o600)
     assert len(composed.get("nodes")["items"]) == 2
+
+
+def test_commands_that_admin_prints_show_a_page(composed: Composed) -> None:
+    apply, fetch, _ = (line.split() for line in admin_log_since_its_start().splitlines() if line.startswith("  "))
+    composed.compose("exec", "-T", *apply[3:])
+    eventually(lambda: "Hello" in curl(*fetch[1:]), "the page answers on 127.0.0.1", 240, interval=0.5)
+    composed.inside("admin", "mk8s", "delete", "-f", apply[-1], "--wait=false")
+
+
+def test_dashboard_in_admin_answers_on_loopback_only_with_its_secret(composed: Composed) -> None:
+    command = ["docker", "exec", container_of("admin"), "sh", "-c", "echo $$; exec mk8s dashboard"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as dashboard:
+        pid = dashboard.stdout.readline().strip()
+        try:
+            address = next(line.strip() for line in dashboard.stdout if "http://127.0.0.1:18001/" in line)
+            status = partial(curl, "--output", os.devnull, "--write-out", "%{http_code}")
+            eventually(lambda: status(address) == status(f"{address}lib/vue.js") == "200", "the page is served")
+            eventually(lambda: status("http://127.0.0.1:18001/") == "403", "the secret is required")
+        finally:
+            composed.engine.kill(pid)
+
+
+def test_second_clone_of_the_manual_shares_no_address_or_port(composed: Composed) -> None:
+    manual = (ROOT / "docs/user/compose.md").read_text()
+    settings = re.search(r"```sh\n(COMPOSE_PROJECT_NAME.*?)```", manual, re.DOTALL)[1].split()
+    second = run("env", *settings, *composed.compose_command, "config", folder=composed.folder)
+    ports = partial(re.findall, r"published: (\S+)")
+    assert "10.98.0." not in second
+    assert len({*ports(second)} - {*ports(composed.compose("config"))}) == len(ports(second)) == 4
 
 
 def test_no_component_can_read_the_keys_of_another(composed: Composed) -> None:
@@ -178,10 +206,15 @@ def test_load_balancer_on_a_taken_port_stays_pending_and_says_why(composed: Comp
 
 
 def has_recovered(composed: Composed) -> bool:
-    """Return whether each node's pod reads both pages through their Services' names, and the shop answers from outside."""
+    """Return whether each node's pod reads both pages through their Services' names, the API server reaches
+    them too, and the shop answers from outside.
+    """
     fetch = "; ".join(f"timeout 5 busybox wget -qO- http://www-{node}/" for node in NODES)
     for node in NODES:
         if composed.kubectl("exec", f"page-{node}", "--", "sh", "-c", fetch, check=False) != f"{PAGE}\n" * 2:
+            return False
+        proxy = f"/api/v1/namespaces/default/services/www-{node}:80/proxy/"
+        if PAGE not in composed.kubectl("get", "--raw", proxy, "--request-timeout=5s", check=False):
             return False
     return shop_answers()
 
@@ -221,9 +254,37 @@ def test_restart_of_admin_leaves_the_pods_alone(composed: Composed, workloads: N
     await_recovery(composed)
 
 
-@pytest.mark.parametrize("service", ["node-2-proxy", "ingress", "apiserver-0"])
+@pytest.mark.parametrize("service", ["node-2-proxy", "ingress", "apiserver-lb"])
 def test_recovers_from_the_crash_of(composed: Composed, workloads: None, service: str) -> None:
     crash(composed, container_of(service))
+    await_recovery(composed)
+
+
+def test_either_api_server_is_enough(composed: Composed, workloads: None) -> None:
+    for service, take_down, bring_back in (("apiserver-0", "kill", "start"), ("apiserver-1", "pause", "unpause")):
+        run("docker", take_down, container_of(service))
+        try:
+            await_recovery(composed)
+            await_lease_renewals(composed)
+        finally:
+            run("docker", bring_back, container_of(service))
+
+
+def await_lease_renewals(composed: Composed) -> None:
+    def renewals() -> set[str]:
+        return {lease["spec"]["renewTime"] for lease in composed.get("leases", "-n", "kube-node-lease")["items"]}
+
+    before = renewals()
+    eventually(lambda: not before & renewals(), "every node renews its Lease", 120, interval=0.5)
+
+
+def test_ingress_outlives_a_partitioned_node_which_then_heals(composed: Composed, workloads: None) -> None:
+    composed.kubectl("create", "ingress", "second-node", "--rule=second.example/*=www-node-2:80")
+    run("docker", "network", "disconnect", f"{PROJECT}_cluster", container_of("node-1"))
+    try:
+        eventually(lambda: PAGE in curl("--header", "Host: second.example", "http://127.0.0.1:18080/"), "the Ingress")
+    finally:
+        run("docker", "network", "connect", f"{PROJECT}_cluster", container_of("node-1"))
     await_recovery(composed)
 
 
