@@ -123,6 +123,7 @@ services:
       --beside=/project --pods=/pods --nodes=$$NODES --cluster-cidr=10.244.0.0/16 --ready-file=/dev/shm/ready'
     environment:
       NODES: node-1,node-2
+      MK8S_CLONE: /project
       MK8S_DASHBOARD_PUBLISHED_PORT: ${MK8S_DASHBOARD_PORT:-18001}
       # Keeps Python from importing the clone in the working directory.
       PYTHONSAFEPATH: "1"
