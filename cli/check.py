@@ -17,6 +17,7 @@ from pathlib import Path
 from minik8s import checkout
 from minik8s.checkout import ROOT
 from minik8s.cli import prerequisites
+from minik8s.cli.util._helpparser import HelpParser
 
 CHECKS = (
     ("format", ["ruff", "format", "--check", "--quiet"]),
@@ -70,7 +71,7 @@ class _Processes:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
+    parser = HelpParser(
         prog="mk8s test",
         description="Check format, lint, types and import layers, then run the tests. Other arguments go to pytest.",
         allow_abbrev=False,

@@ -10,14 +10,19 @@ from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, subcommands
 from minik8s.cli.util.flags import Flag, FlagError, flags_of, parse
 
 _GLOBAL = 'Run "mk8s options" to see the flags that all API commands share.'
+_EVERYDAY = ("up", "apply", "get", "describe", "logs", "exec", "why", "dashboard", "delete", "status", "down")
+#: For a group whose name promises everyday commands.
+_HEADINGS = {"Reading, editing and deleting objects": "Editing objects"}
 
 
 def overview() -> str:
-    """Render the top-level help, which lists the commands by group."""
+    """Render the top-level help, which lists the everyday commands, and then the others by group."""
     lines = ["mk8s: a real multi-process Kubernetes in Python. Start with: mk8s up"]
+    lines += ["", "Everyday commands:", *_listed([COMMANDS[name] for name in _EVERYDAY])]
     for group, commands in GROUPS.items():
-        lines += ["", f"{group}:", *_listed([command for command in commands if " " not in command.name])]
-    lines += ["", "Usage:", "  mk8s [flags] [options]", ""]
+        others = [command for command in commands if " " not in command.name and command.name not in _EVERYDAY]
+        lines += ["", f"{_HEADINGS.get(group, group)}:", *_listed(others)]
+    lines += ["", "Usage:", "  mk8s COMMAND [options]", ""]
     return "\n".join([*lines, 'Run "mk8s <command> --help" to see its flags and examples.', _GLOBAL])
 
 

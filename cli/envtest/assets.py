@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import _faultflags
+from minik8s.cli.util._helpparser import HelpParser
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk, home
 from minik8s.componentbase.host import statefile, system
@@ -28,7 +29,7 @@ _NEW_SEED = -1
 
 
 def _parse_arguments(argv: list[str]) -> EnvtestOptions:
-    parser = argparse.ArgumentParser(
+    parser = HelpParser(
         prog="mk8s envtest",
         description="Write the programs that controller-runtime's envtest starts, and print their directory.",
         epilog='Example: KUBEBUILDER_ASSETS="$(mk8s envtest)" go test ./...',

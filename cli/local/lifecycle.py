@@ -10,6 +10,7 @@ import time
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from minik8s.cli.local import hollow, sudo
+from minik8s.cli.util._helpparser import HelpParser
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from minik8s.cluster.state.spec import Settings
 
 
-class Parser(argparse.ArgumentParser):
+class Parser(HelpParser):
     """An argument parser that fails like the other commands, with one ``error:`` line and exit code 1."""
 
     def error(self, message: str) -> NoReturn:

@@ -24,8 +24,6 @@ from minik8s.cli.util.flags import flags_of
 #: Heading in the help -> its commands. A parent such as ``rollout`` has a row of its own.
 GROUPS: dict[str, tuple[Command, ...]] = {
     "Local clusters": (*cluster.LOCAL, *images.IMAGES, *dashboard.DASHBOARD, *diagnosis.FAULTS),
-    "Federation": federation.FEDERATION,
-    "Scenarios": (*scenario.SCENARIO, *simulation.SIMULATION),
     "Creating objects": create.BEGINNER,
     "Reading, editing and deleting objects": basic.INTERMEDIATE,
     "Rollouts and scaling": deploy.DEPLOY,
@@ -34,6 +32,8 @@ GROUPS: dict[str, tuple[Command, ...]] = {
     "Manifests and patches": deploy.ADVANCED,
     "Labels, annotations and completion": settings.SETTINGS,
     "API discovery and client configuration": settings.OTHER,
+    "Federation": federation.FEDERATION,
+    "Scenarios": (*scenario.SCENARIO, *simulation.SIMULATION),
 }
 
 COMMANDS: dict[str, Command] = {command.name: command for group in GROUPS.values() for command in group}

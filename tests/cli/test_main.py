@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cli.__main__ import main
-from minik8s.cli.cmd.help import distance
+from minik8s.cli.cmd.help import distance, overview
 from minik8s.cli.root import load
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, find
 from minik8s.cli.table.diagnosis import WHY
@@ -15,6 +15,7 @@ from minik8s.cli.table.tracing import TRACING
 from minik8s.cli.util.flags import flags_of, parse
 from tests.cli.conftest import KUBECTL, NEEDS_KUBECTL_1_33
 from tests.conftest import REPOSITORY
+from tests.docs import reference
 
 OURS = [command for command in COMMANDS.values() if command.flags is not None]
 
@@ -72,6 +73,17 @@ LACKING = {
     # Go's profiler and its logging.
     "options": {"log-flush-frequency", "match-server-version", "profile", "profile-output", "vmodule"},
 }  # fmt: skip
+
+
+def test_overview_lists_each_command_once_and_the_everyday_ones_first() -> None:
+    listed = re.findall(r"(?m)^  (\S+)  ", overview())
+    assert listed[:3] == ["up", "apply", "get"]
+    assert sorted(listed) == sorted(name for name in COMMANDS if " " not in name)
+
+
+def test_all_help_has_one_layout() -> None:
+    for name in COMMANDS:
+        assert f"\n\nUsage:\n  mk8s {name} " in reference.printed(reference.run, name, ["--help"])
 
 
 def flags_of_kubectl(name: str) -> dict[str, tuple[str, str]]:
