@@ -6,6 +6,8 @@ A wheel for publishing must be built where all of them exist, such as Debian on 
 
 import os
 import runpy
+import subprocess
+import sys
 from pathlib import Path
 
 from setuptools import Distribution, find_packages, setup
@@ -25,9 +27,19 @@ class PlatformDistribution(Distribution):
         self.metadata.install_requires = self.install_requires
 
 
+def link_for_editors(site_packages):
+    """Write path files, since an editor cannot follow the import hook that setuptools installs."""
+    root = Path(__file__).resolve().parent
+    (site_packages / "minik8s.pth").write_text(f"{root}\n")
+    command = [sys.executable, "-m", "minik8s.checkout", root / ".links", site_packages]
+    subprocess.run(command, env=os.environ | {"PYTHONPATH": str(root)}, check=True)
+
+
 class BuildWithDescriptions(build_py):
     def run(self):
         super().run()
+        if self.editable_mode:
+            link_for_editors(Path(self.get_finalized_command("install").install_lib))
         if WITH_DESCRIPTIONS:
             root = Path(__file__).parent if self.editable_mode else Path(self.build_lib, "minik8s")
             descriptions["install"](root / "apiserver/openapi")

@@ -14,6 +14,7 @@ TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy",
 #: What the command line and the fixtures say on Windows, where no other module can be imported.
 USE_WSL = "minik8s does not run on Windows itself: install WSL 2 (wsl --install), and use minik8s inside it"
 
+# Like pkgutil.extend_path(__path__, __name__). Jedi follows the links of checkout.py only if it finds that text here.
 if not os.path.isdir(os.path.join(__path__[0], TOP_LEVEL[0])):
     __path__.append(os.path.dirname(__path__[0]))
 
