@@ -12,12 +12,14 @@ handles (:mod:`.processes.handle`), so a supervisor that takes over after a cras
 - ``reload``: read ``cluster.json`` and start missing processes; with ``as_it_is``, adopt running ones whatever their
   flags.
 - ``replace``: hand the process ``name`` over to a new one.
+- ``foreground``: run the process ``name`` on the client's terminal (:mod:`.processes.terminal`).
 - ``remove``: stop the processes ``names`` until the next ``reload``.
 - ``stop``: stop everything in order with ``signal``; replies with a line per process, then ``{"done": true}``.
 """
 
 import contextlib
 import fcntl
+import math
 import os
 import selectors
 import signal
@@ -33,7 +35,8 @@ from minik8s.cluster.certs import credentials
 from minik8s.cluster.planning.parts import REST, Process
 from minik8s.cluster.processes import guard, loadedcode, logrotate, zygote
 from minik8s.cluster.processes.handle import Handle
-from minik8s.cluster.processes.ondemand import OnDemandStarter
+from minik8s.cluster.processes.ondemand import OnDemandStarter, as_sole_candidate
+from minik8s.cluster.processes.terminal import Terminal
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home, short_path
 from minik8s.componentbase.backoff import Backoff
@@ -45,6 +48,8 @@ BACKOFF_MAX = 10.0
 STABLE = 10.0
 #: Seconds between SIGTERM and SIGKILL.
 GRACE = 6.0
+#: The same on a terminal, where a process at a breakpoint does not handle SIGTERM.
+_TERMINAL_GRACE = 1.0
 #: Seconds until the first certificate check; by then ``up`` has written ``cluster.json``.
 _FIRST_RENEWAL_CHECK = 5.0
 _ORPHAN_CHECK = 2.0
@@ -79,6 +84,8 @@ class ManagedProcess:
     wanted: bool = True
     command: list[str] = field(default_factory=list)
     handle: Handle | None = None
+    terminal: Terminal | None = None
+    restart_requested: bool = False
 
     @property
     def running(self) -> bool:
@@ -102,7 +109,7 @@ class Supervisor:
         self._api_ready: Callable[[], bool] = bool
         self._modules_to_preload = deque(zygote.SHARED[REST] if system.LINUX else ())
         self._preload_seconds = 0.0
-        self._code = loadedcode.LoadedCode()
+        self._code = zygote.LOADED
         #: Periodic task -> when it is next due. Each task returns the seconds until its next run.
         self.chores: dict[Callable[[], float], float] = {lambda: logrotate.rotation_task(home.logs): 0.0}
         self.chores[self._stop_if_orphaned] = time.monotonic() + _ORPHAN_CHECK
@@ -242,13 +249,15 @@ class Supervisor:
         log_line(f"took over {entry.name} (pid {entry.pid})")
 
     def _start(self, entry: ManagedProcess) -> None:
-        self._code.record()
         if entry.process is None:
             pid = guard.fork(self._successor, lambda pid: self._record(entry.name, pid, entry))
         else:
             gate = self._gate[0] if self._gate and entry.process.tier == REST else -1
+            # A pause at a breakpoint outlasts the deadline for renewing the Lease.
+            process = as_sole_candidate(entry.process) if entry.terminal else entry.process
+            log = self.home.log(entry.name)
             pid = zygote.fork(
-                entry.process, self.home.log(entry.name), lambda pid: self._record(entry.name, pid, entry), gate
+                process, log, lambda pid: self._record(entry.name, pid, entry), gate, terminal=entry.terminal
             )
         self._attach(entry, Handle(pid), is_child=True)
 
@@ -275,6 +284,13 @@ class Supervisor:
         exit_status = self._detach(entry)
         if not entry.wanted:
             return
+        if entry.restart_requested:
+            entry.restart_requested = False
+            return
+        if entry.terminal:
+            entry.terminal.report_exit(exit_status)
+            entry.due = math.inf
+            return
         uptime = time.monotonic() - entry.started
         entry.failures = 0 if uptime >= STABLE else entry.failures + 1
         delay = 0.0 if entry.failures == 0 else Backoff(BACKOFF, BACKOFF_MAX).delay(entry.failures - 1)
@@ -297,6 +313,7 @@ class Supervisor:
 
         entry = self.managed[name]
         assert entry.process
+        self._close_terminal(entry)
         self._preload_for(REST)
         if not entry.handle:
             return  # the main loop will restart it
@@ -312,6 +329,7 @@ class Supervisor:
         log_line(f"{name} (pid {entry.pid}) replaced its predecessor")
 
     def _stop_and_remove(self, entry: ManagedProcess) -> None:
+        self._close_terminal(entry)
         entry.wanted = False
         if entry.handle:
             _signal(entry, signal.SIGTERM)
@@ -349,6 +367,36 @@ class Supervisor:
             entry.restarts = record.restarts  # this process was the guard
         self.managed["guard"] = entry
         self._start(entry)
+
+    # -- a component in the foreground --
+
+    def _open_terminal(
+        self, request: dict[str, Any], connection: socket.socket, report: Callable[[dict[str, Any]], None]
+    ) -> None:
+        entry = self.managed.get(request["name"])
+        if entry is None or entry.process is None:
+            report({"refusal": f"{request['name']} is not running"})
+        elif entry.terminal:
+            report({"refusal": f"{entry.name} already runs in another terminal: press Ctrl-C there"})
+        else:
+            report({"command": entry.command})
+            entry.terminal = Terminal(connection, request["debug_port"])
+            self.selector.register(entry.terminal.connection, selectors.EVENT_READ, lambda: self._on_terminal(entry))
+            log_line(f"{entry.name} moves to a terminal")
+            _request_restart(entry, GRACE)
+
+    def _on_terminal(self, entry: ManagedProcess) -> None:
+        if entry.terminal:
+            _request_restart(entry, _TERMINAL_GRACE)
+            if not entry.terminal.read_restart():
+                self._close_terminal(entry)
+
+    def _close_terminal(self, entry: ManagedProcess) -> None:
+        if entry.terminal:
+            self.selector.unregister(entry.terminal.connection)
+            entry.terminal.close()
+            entry.terminal = None
+            entry.due = 0.0
 
     # -- the gate: clients of the API server block until it is ready --
 
@@ -438,6 +486,8 @@ class Supervisor:
                     report({"error": str(error)})
                 else:
                     report({"done": True})
+            case "foreground":
+                self._open_terminal(request, connection, report)
             case "remove":
                 for name in filter(self.managed.__contains__, request["names"]):
                     self._stop_and_remove(self.managed[name])
@@ -460,7 +510,7 @@ class Supervisor:
                 "failures": 0 if entry.running and now - entry.started >= STABLE else entry.failures,
                 "last_exit": entry.last_exit,
                 "age": now - entry.started if entry.running else 0.0,
-                "waiting": 0.0 if entry.running else max(0.0, entry.due - now),
+                "waiting": 0.0 if entry.running or entry.terminal else max(0.0, entry.due - now),
             }
             for entry in self.managed.values()
         ]
@@ -477,6 +527,16 @@ def _signal(entry: ManagedProcess, signal_number: int) -> None:
     if entry.handle:
         entry.handle.signal(signal_number)
         entry.handle.signal(signal.SIGCONT)  # a paused process handles no SIGTERM
+
+
+def _request_restart(entry: ManagedProcess, grace: float) -> None:
+    """End the process, so that the main loop starts it again at once and counts no failure."""
+    entry.due = 0.0
+    if entry.handle:
+        entry.restart_requested = True
+        _signal(entry, signal.SIGTERM)
+        entry.handle.has_exited(grace)
+        _signal(entry, signal.SIGKILL)
 
 
 def _reap(entry: ManagedProcess) -> str:

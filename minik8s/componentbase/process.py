@@ -10,7 +10,7 @@ import signal
 from collections.abc import Coroutine
 from typing import Any
 
-from minik8s.componentbase import clock, heap, logs
+from minik8s.componentbase import clock, debugging, heap, logs
 from minik8s.componentbase.host import system
 from minik8s.componentbase.world import MACHINE
 
@@ -26,6 +26,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
     """
     import uvloop
 
+    debugging.set_up()
     if not system.LINUX:
         system.raise_open_file_limit()
 

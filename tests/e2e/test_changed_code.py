@@ -1,4 +1,4 @@
-"""After the code changes under a running cluster, every place that shows a crash says to run ``mk8s upgrade``."""
+"""After the code changes under a running cluster, a restart runs only new code, and a crash points to an upgrade."""
 
 import subprocess
 import sys
@@ -11,7 +11,7 @@ from tests.waiting import eventually
 
 
 @pytest.mark.long
-def test_a_component_that_crashes_on_mixed_code_is_explained_and_an_upgrade_repairs_it(tmp_path, next_version):  # noqa: F811
+def test_a_restart_mixes_no_code_and_a_crash_is_explained(tmp_path, next_version):  # noqa: F811
     cluster = Running(tmp_path / "home", "pulled")
     environment = {**cluster.environment, "PYTHONPATH": str(next_version)}
     advice = "run: mk8s upgrade --name pulled"
@@ -27,14 +27,21 @@ def test_a_component_that_crashes_on_mixed_code_is_explained_and_an_upgrade_repa
         assert mk8s("up", "--nodes=0").returncode == 0
         assert advice not in mk8s("up").stdout
         append("minik8s/componentbase/backoff.py", "ADDED = 1")
-        append("scheduler/component.py", "from minik8s.componentbase.backoff import ADDED")
+        append(
+            "scheduler/component.py", "from minik8s.componentbase.backoff import ADDED; print('new', ADDED, flush=True)"
+        )
         assert advice in mk8s("up").stdout
         assert mk8s("status").returncode == 0, "nothing has failed yet"
 
         assert mk8s("kill", "scheduler").returncode == 0
+        eventually(lambda: "new 1" in cluster.home.log("scheduler").read_text(), "the scheduler has both edits")
+
+        append("scheduler/component.py", "assert ADDED == 2")
+        assert mk8s("kill", "scheduler").returncode == 0
         eventually(lambda: advice in cluster.home.log("scheduler").read_text(), "the scheduler's log has the advice")
         assert advice in mk8s("status").stdout
 
+        append("minik8s/componentbase/backoff.py", "ADDED = 2")
         upgraded = mk8s("upgrade")
         assert upgraded.returncode == 0, upgraded.stdout
         eventually(lambda: mk8s("status").returncode == 0, "the cluster is healthy")

@@ -1,11 +1,12 @@
 """Notices that minik8s's files have changed under a running supervisor, as after ``git pull`` or ``pip install``.
 
-A component is forked from the supervisor (:mod:`.zygote`). It then has the old version of the modules that the
-supervisor had loaded and the new version of all others, and the two need not fit.
+A component then starts in a fresh interpreter (:mod:`.zygote`). It still gets its flags from the supervisor's old
+code, and talks to components that run the old code.
 """
 
 import os
 import sys
+import time
 from typing import Any
 
 
@@ -14,14 +15,17 @@ class LoadedCode:
 
     def __init__(self, package: str = "minik8s") -> None:
         self._prefix = f"{package}."
+        self._created = time.time_ns()
         self._stamps: dict[str, tuple[int, int] | None] = {}
 
     def record(self) -> None:
         """Remember the files of the modules that were loaded since the last call."""
         for name, module in list(sys.modules.items()):
-            file = getattr(module, "__file__", None) if name.startswith(self._prefix) else None
+            file = getattr(module, "__file__", None) if f"{name}.".startswith(self._prefix) else None
             if file and file not in self._stamps:
-                self._stamps[file] = _stamp(file)
+                stamp = _stamp(file)
+                may_postdate_import = stamp is not None and self._created < stamp[1] <= time.time_ns()
+                self._stamps[file] = None if may_postdate_import else stamp
 
     def has_changed(self) -> bool:
         """Return whether a recorded file has been changed or removed."""

@@ -99,7 +99,7 @@ def _is_empty(home: Home, watch_path: str) -> bool:
     return False
 
 
-def _as_sole_candidate(process: Process) -> Process:
+def as_sole_candidate(process: Process) -> Process:
     """Add ``--leader-elect-sole-candidate`` to a leader-elected process, since the supervisor runs no standby."""
     if process.module not in _ELECTED:
         return process
@@ -134,7 +134,7 @@ class OnDemandStarter:
                 self._requested.add(process.name)
         processes = planned.processes + [process for process in planned.on_demand if process.name in self._requested]
         if not spec.settings.get("hosts") and "machines" not in spec.settings:  # no other control plane can join
-            processes = [_as_sole_candidate(process) for process in processes]
+            processes = [as_sole_candidate(process) for process in processes]
         return processes, lambda: any(self._api_ready(port) for port in ports)
 
     def _api_ready(self, port: int) -> bool:

@@ -3,8 +3,9 @@
 A fresh interpreter would spend half a second on the same imports in every component; a fork skips them and shares
 their memory. The forking process must have one thread and no event loop.
 
-On macOS, system libraries crash in a forked process that has not called exec. There the child runs this module in a
-fresh interpreter: ``python -m minik8s.cluster.processes.zygote NAME ARGUMENTS_AS_JSON``.
+Once a loaded module's file has changed, a fork would mix old and new code. On macOS, system libraries crash in a
+forked process that has not called exec. In both cases the child runs this module in a fresh interpreter:
+``python -m minik8s.cluster.processes.zygote NAME ARGUMENTS_AS_JSON``.
 """
 
 import ast
@@ -25,7 +26,9 @@ from pathlib import Path
 import orjson
 
 from minik8s.cluster.planning.parts import API, REST, STORE, Process
-from minik8s.componentbase import lazyimport
+from minik8s.cluster.processes.loadedcode import LoadedCode
+from minik8s.cluster.processes.terminal import Terminal
+from minik8s.componentbase import debugging, lazyimport
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns
 
@@ -84,6 +87,8 @@ SHARED: dict[int, tuple[str, ...]] = {
 }
 #: arg_start and arg_end, fields 48 and 49 of proc_pid_stat(5), counted from the one after the command's name.
 _ARGUMENT_BOUNDS = slice(45, 47)
+#: The modules that a fork inherits.
+LOADED = LoadedCode()
 
 
 def preload(module: str) -> None:
@@ -93,14 +98,24 @@ def preload(module: str) -> None:
     importlib.import_module(module)
 
 
-def fork(process: Process, log: Path, record: Callable[[int], None], gate: int = -1, predecessor: int = 0) -> int:
+def fork(
+    process: Process,
+    log: Path,
+    record: Callable[[int], None],
+    gate: int = -1,
+    predecessor: int = 0,
+    *,
+    terminal: Terminal | None = None,
+) -> int:
     """Fork a child that runs ``process`` with its output in ``log``, and return its pid.
 
     - ``record(pid)`` runs first in the child, so that no component lives without a pid file.
     - ``gate`` is the read end of a pipe. The child starts only when the pipe closes.
     - ``predecessor`` is the pid of a process to replace. The child then imports its code first, and ``gate`` is the
       socket on which :mod:`.handover` tells it to start.
+    - ``terminal`` takes the place of ``log``, and is the child's input too.
     """
+    LOADED.record()
     # Otherwise the child's garbage collector would write to, and so copy, every shared page.
     gc.freeze()
     pid = os.fork()
@@ -108,7 +123,7 @@ def fork(process: Process, log: Path, record: Callable[[int], None], gate: int =
         return pid
     code = 1
     try:
-        code = _run(process, log, record, gate, predecessor)
+        code = _run(process, log, record, gate, predecessor, terminal)
     except BaseException:
         traceback.print_exc()
     finally:
@@ -128,13 +143,17 @@ def detach() -> None:
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
 
 
-def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, predecessor: int) -> int:
+def _run(
+    process: Process, log: Path, record: Callable[[int], None], gate: int, predecessor: int, terminal: Terminal | None
+) -> int:
     detach()
     record(os.getpid())
     _redirect(log)
+    if terminal:
+        terminal.attach()
     _close_all_but(gate)
     os.chdir("/")
-    if not system.LINUX:
+    if not system.LINUX or LOADED.has_changed():
         if gate >= 0:
             os.set_inheritable(gate, True)
         arguments = orjson.dumps([process, str(log), gate, predecessor]).decode()
@@ -148,6 +167,8 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
         from minik8s.cluster.processes import listeners
 
         listeners.hand_over(process.module, process.listens, predecessor)
+    if not process.program:
+        debugging.set_up()  # while still in the machine's network, where an editor can reach it
     if process.namespace:
         if process.module == "minik8s.proxy":  # it relays the machine's loopback DNS and HTTP proxy
             netns.keep_machine_network()
@@ -254,7 +275,10 @@ def set_title(module: str, name: str) -> None:
 
 def _main(arguments: str) -> int:
     fields, log, gate, predecessor = orjson.loads(arguments)
-    return _run_component(Process(**fields | {"flags": tuple(fields["flags"])}), Path(log), gate, predecessor)
+    process = Process(**fields | {"flags": tuple(fields["flags"])})
+    set_title(process.module, process.name)
+    lazyimport.install()
+    return _run_component(process, Path(log), gate, predecessor)
 
 
 if __name__ == "__main__":
