@@ -13,10 +13,10 @@
 # the kubelets, admin and cloud: access to the host's Docker engine is root on the host.
 #
 # The cluster recovers from a crash or restart of any container, or of the engine. `stop` acts like shutting the nodes down: the pods'
-# containers get SIGTERM and are removed, their volumes and the store are kept. `down` does the same, and with --volumes removes the data too.
+# containers are stopped gracefully and removed, their volumes and the store are kept. `down` does the same, and with --volumes removes the data too.
 #
 # Optional variables: MK8S_IMAGE, MK8S_BASE (the base image), MK8S_API_PORT, MK8S_HTTP_PORT, MK8S_HTTPS_PORT,
-# MK8S_DASHBOARD_PORT and MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses).
+# MK8S_DASHBOARD_PORT, MK8S_DOCKER_SOCKET (for rootless Docker) and MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses).
 # Pods get addresses in 10.244.0.0/16.
 
 x-component: &component
@@ -53,9 +53,13 @@ x-kubelet: &kubelet
   # Not "privileged": that requests every capability, including any that the machine lacks.
   cap_drop: []
   cap_add: [NET_ADMIN, NET_RAW, SYS_ADMIN, SYS_PTRACE]
-  security_opt: ["seccomp:unconfined", "apparmor:unconfined"]
+  security_opt: ["seccomp:unconfined", "apparmor:unconfined", "label:disable"]
   # The engine's containers are entered by pid, so the kubelet must see the host's processes.
   pid: host
+  # For pod-level limits.
+  cgroup: host
+  # The kubelet first stops its pods, which get up to 30 s.
+  stop_grace_period: 1m
   # The proxy shares this hosts file, and gives the address to pods as host.minik8s.internal.
   extra_hosts: ["host.docker.internal:host-gateway"]
   # Set here because the proxy, which shares this network namespace, has no permission to set it.
@@ -115,8 +119,8 @@ services:
     <<: *component
     # After a crash of its own, the engine restarts nothing that is "unless-stopped". admin then starts the others.
     restart: on-failure
-    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER, NET_ADMIN, SYS_ADMIN, SYS_PTRACE]
-    security_opt: ["apparmor:unconfined"]
+    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER, NET_ADMIN, SYS_ADMIN, SYS_CHROOT, SYS_PTRACE]
+    security_opt: ["apparmor:unconfined", "label:disable"]
     pid: host
     command: >-
       sh -c 'exec python -m minik8s.cluster.composed admin --kubeconfig=/pki/kubeconfig --server=https://apiserver-lb:6443
@@ -135,7 +139,7 @@ services:
     stop_grace_period: 1m
     volumes:
       - pki-admin:/pki:ro
-      - &engine /var/run/docker.sock:/var/run/docker.sock
+      - &engine ${MK8S_DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
       - &pods pods:/pods
       - .:/project
     networks: [cluster]
@@ -312,6 +316,7 @@ services:
       python -m minik8s.cloud --kubeconfig=/pki/kubeconfig --leader-elect=false
       --cloud-provider=docker --load-balancer-pool=${MK8S_SUBNET_PREFIX:-10.98.0}.128/25 --node-network=${MK8S_SUBNET_PREFIX:-10.98.0}.0/24
     stop_grace_period: 1m
+    security_opt: ["label:disable"]
     volumes: ["pki-cloud:/pki:ro", *engine]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.40"}}
 

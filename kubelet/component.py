@@ -7,7 +7,6 @@ configured when the Node gets a podCIDR. Static pods need only the runtime, so t
 
 import asyncio
 import logging
-import os
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -22,7 +21,8 @@ from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubelet import admission
+from minik8s.kubelet import _containerized, admission
+from minik8s.kubelet._containerized import rootdir
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
@@ -84,11 +84,6 @@ _CIDR_RETRY = Backoff(0.2, cap=30.0)
 #: After this, a restarted kubelet reports that the pod network is not ready.
 _CIDR_WAIT_SECONDS = 5.0
 _PLEG_STALE_SECONDS = 180
-
-
-def _shares_runtime_filesystem() -> bool:
-    """Return whether the kubelet has the runtime's file system. Under Compose it runs in a container of its own."""
-    return not os.environ.get("MK8S_HOST_IMAGE")
 
 
 class Kubelet:
@@ -163,7 +158,7 @@ class Kubelet:
         client = self.client
         layout = self.layout
         state = self.node_state
-        host = NodeFiles(self.options.node_mounts, layout, sees_machine=_shares_runtime_filesystem())
+        host = NodeFiles(self.options.node_mounts, layout)
         tokens = TokenManager(client)
         self.csi = CSIPlugin(
             client,
@@ -246,7 +241,7 @@ class Kubelet:
             cpus=self.cpus.cpuset_for if self.cpus is not None else None,
             cdi_devices=self.devices.cdi_devices,
         )
-        if not options.runtime_endpoint.startswith("native") and _shares_runtime_filesystem():
+        if not options.runtime_endpoint.startswith("native"):
             settings.limit_propagation = partial(_propagation.limit, self.layout)
         return settings
 
@@ -360,6 +355,8 @@ class Kubelet:
         loops = [self.cache.run(), self.evictions.run(self.workers), shutdown_server.run(self.layout.shutdown_socket)]
         if runtime_name == "native":  # any other has a socket of its own
             loops.append(_cri.serve(self.layout.cri_socket, self.runtime, self.images))
+        if _containerized.is_enabled():
+            loops.append(shutdown_server.stop_pods_on_sigterm())
         if self.cpus is not None:
             loops.append(self.cpus.run())
         if self.shutdown is not None:
@@ -517,6 +514,12 @@ async def run(options: Options, world: World = MACHINE) -> int:
 
     enter(world)
     config = Config.load(options.kubeconfig)
+    if _containerized.is_enabled():
+        try:
+            rootdir.share(Path(options.root_dir))
+        except OSError as error:
+            log.error("cannot share the root directory with the container engine: %s", error)
+            return 1
     runtime, images = connect(
         options.runtime_endpoint,
         node_name=options.node_name,
@@ -530,7 +533,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     if options.runtime_endpoint.startswith("native"):
         images = loopback_registry.around(images, options.machine_registries)
     async with Client(config, user_agent=f"kubelet/{BUILD}") as client:
-        is_privileged = has_root() or netns.can_configure()  # a rootless cluster is so in its user namespace
-        may_mount = is_privileged and _shares_runtime_filesystem()
-        await Kubelet(options, client, runtime, images, root=has_root(), secrets_in_memory=may_mount).run()
+        is_root = has_root() or _containerized.is_enabled()
+        may_mount = is_root or netns.can_configure()  # a rootless cluster may, in its user namespace
+        await Kubelet(options, client, runtime, images, root=is_root, secrets_in_memory=may_mount).run()
     return 0

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
+from minik8s.kubelet._containerized import parent_of
 from minik8s.kubelet.cri import shim
 from minik8s.kubelet.cri.api import Mount, RuntimeServiceError
 
@@ -27,17 +28,23 @@ class Pins:
         self._engine = endpoint.removeprefix("unix://") if endpoint.startswith("unix://") else ""
         self._helpers: dict[str, Process] = {}  # by container
 
-    async def around(self, create: Callable[[list[Mount]], Awaitable[str]], mounts: list[Mount]) -> str:
+    async def around(
+        self, create: Callable[[list[Mount]], Awaitable[str]], mounts: list[Mount], *, sandbox_pid: int | None = None
+    ) -> str:
         """Call ``create(mounts)``, which creates a container, and return the container id that it returns.
 
         Each subPath source is first bind-mounted at a private path, which replaces it in ``mounts``, so that a pod
         cannot swap it for a symlink. Those bind mounts stay until :meth:`release`.
+
+        They are made where the parent of ``sandbox_pid`` sees them. Without it, the socket's peer is taken for the
+        engine, which is wrong behind a relay.
         """
         subpaths = [mount for mount in mounts if mount.volume]
         if not subpaths:
             return await create(mounts)
         directory = Path(f"{_PIN_DIRECTORY_PREFIX}{secrets.token_hex(8)}")
-        process = await self._start(directory, subpaths)
+        engine = self._engine if sandbox_pid is None else str(_shim_of(sandbox_pid))
+        process = await self._start(engine, directory, subpaths)
         try:
             await _wait_mounted(process)
             targets = (str(directory / str(number)) for number in range(len(subpaths)))
@@ -49,12 +56,12 @@ class Pins:
         self._helpers[container_id] = process
         return container_id
 
-    async def _start(self, directory: Path, mounts: list[Mount]) -> Process:
+    async def _start(self, engine: str, directory: Path, mounts: list[Mount]) -> Process:
         package = str(Path(shim.__path__[0]).parent)
         sources = []
         for mount in mounts:
             sources += [mount.volume, mount.host_path[len(mount.volume) :]]
-        arguments = ["-I", "-S", "-c", _BOOT, package, self._engine, str(directory), *sources]
+        arguments = ["-I", "-S", "-c", _BOOT, package, engine, str(directory), *sources]
         return await asyncio.create_subprocess_exec(sys.executable, *arguments, stdin=PIPE, stdout=PIPE, stderr=PIPE)
 
     async def release(self, container: str) -> None:
@@ -66,6 +73,13 @@ class Pins:
     async def close(self) -> None:
         for container in list(self._helpers):
             await self.release(container)
+
+
+def _shim_of(sandbox_pid: int) -> int:
+    try:
+        return parent_of(sandbox_pid)
+    except OSError as error:
+        raise RuntimeServiceError("failed to mount a subPath: the sandbox has no process on this machine") from error
 
 
 async def _wait_mounted(process: Process) -> None:

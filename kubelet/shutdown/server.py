@@ -36,6 +36,10 @@ _MIN_CRITICAL_SECONDS = 2.0
 _STATUS_FLUSH_SECONDS = 2.0
 _POLL_SECONDS = 0.02
 _DISRUPTED = "Pod was terminated because the cluster was stopped."
+#: The most that a pod gets when its node's container is stopped. The Compose file's ``stop_grace_period`` is longer.
+_SIGTERM_GRACE_SECONDS = 30.0
+#: An engine that is shutting down does not answer, and waits for us.
+_ENGINE_SECONDS = 10.0
 
 
 class ShutdownServer:
@@ -70,6 +74,22 @@ class ShutdownServer:
                 reader, writer = await asyncio.open_unix_connection(sock=connection)
                 with contextlib.closing(writer):
                     await self._serve(reader, writer)
+
+    async def stop_pods_on_sigterm(self) -> None:
+        """Take SIGTERM for the shutdown of the node, as it is in a container: stop the pods, and then the kubelet."""
+        terminated = asyncio.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, terminated.set)
+        await terminated.wait()
+        try:
+            await asyncio.wait_for(self._runtime.list_pod_sandbox(), _ENGINE_SECONDS)
+        except (RuntimeServiceError, TimeoutError):
+            log.warning("the runtime does not answer: exiting without stopping the pods")
+        else:
+            await self._stop_pods(_SIGTERM_GRACE_SECONDS, lambda: None)
+        if self._killed:
+            log.warning("killed pods that did not exit in time: %s", ", ".join(self._killed))
+        signal.raise_signal(signal.SIGINT)
+        await asyncio.Event().wait()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Handle one connection. After a valid request this always raises ConnectionAbortedError, unless cancelled."""

@@ -24,14 +24,11 @@ class NodeFiles(HostPaths):
     - ``/var/lib/kubelet`` and ``/var/log`` are in the kubelet's root directory. A path below ``/var/log`` that exists
       on the machine, such as its journal, is still the machine's.
     - A path that the kubelet may not create on the machine is created in ``layout.host_paths``.
-
-    Without ``sees_machine``, the kubelet runs in a container, and cannot list the directories that the engine mounts.
     """
 
-    def __init__(self, mounts: Sequence[NodeMount], layout: Layout, *, sees_machine: bool = True) -> None:
+    def __init__(self, mounts: Sequence[NodeMount], layout: Layout) -> None:
         self._logs = NodeMount(PUBLIC_LOGS, str(layout.logs.parent))
         self._own = layout.host_paths
-        self._sees_machine = sees_machine
         node = [
             NodeMount(PUBLIC_ROOT, str(layout.root)),
             NodeMount(_POD_LOGS, str(layout.logs)),
@@ -60,8 +57,6 @@ class NodeFiles(HostPaths):
         return node_path
 
     def below(self, name: str) -> list[NodeMount]:
-        if not self._sees_machine:
-            return []
         prefix = _normalize(name).rstrip("/") + "/"
         mounts = []
         for path in (PUBLIC_ROOT, PUBLIC_LOGS, _POD_LOGS, _LOG_LINKS):

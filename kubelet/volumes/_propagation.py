@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from minik8s.componentbase.linux.privileges import has_root
+from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.cri.api import Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting
@@ -29,7 +30,8 @@ def limit(layout: Layout, mount: Mount) -> Mount:
         if os.geteuid() == 0 and not has_root():  # in a rootless cluster's namespace; root's kubelet has done it
             mounting.share(source)
         return mount
-    return possible(mount, Path("/proc/self/mountinfo").read_text(errors="surrogateescape"))
+    with on_host():
+        return possible(mount, Path("/proc/self/mountinfo").read_text(errors="surrogateescape"))
 
 
 def possible(mount: Mount, mountinfo: str) -> Mount:

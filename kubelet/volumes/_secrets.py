@@ -8,6 +8,7 @@ import struct
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet import _containerized
 from minik8s.kubelet.volumes import mounting
 
 log = logging.getLogger(__name__)
@@ -17,11 +18,11 @@ _UCRED = struct.Struct("3i")
 
 
 def runtime_sees_mounts(endpoint: str) -> bool:
-    """Return whether the running container runtime at ``endpoint`` is in this process's mount namespace.
+    """Return whether the running container runtime at ``endpoint`` sees the mounts below the root directory.
 
     Otherwise it might give containers the empty directory below a mount.
     """
-    if endpoint.startswith("native"):
+    if endpoint.startswith("native") or _containerized.is_enabled():
         return True
     try:
         with socket.socket(socket.AF_UNIX) as connection:

@@ -15,6 +15,7 @@ from urllib.parse import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet import hugepages
+from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.container.expansion import _referenced, expand
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
@@ -128,7 +129,8 @@ class VolumeManager:
         if "hostPath" in volume:
             source = volume["hostPath"]
             kind = source.get("type") or ""
-            hostpath.prepare(self.claims.host.place(source["path"], kind), kind)
+            with on_host():
+                hostpath.prepare(self.claims.host.place(source["path"], kind), kind)
         elif "emptyDir" in volume:
             self._empty_dir(pod, volume)
         elif _is_external(volume):
@@ -238,6 +240,7 @@ class VolumeManager:
 
     # --- for containers -----------------------------------------------------------------------------------------
 
+    @on_host()
     def mounts(
         self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
     ) -> list[Mount]:

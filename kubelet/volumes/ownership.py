@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Literal
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.volumes.payload import VolumeError
 
 _OPEN_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -44,7 +45,10 @@ async def set_volume_ownership(pod: Object, path: Path) -> None:
     if may_assign(group, "gid"):
         on_mismatch_only = context.get("fsGroupChangePolicy") == "OnRootMismatch"
         await asyncio.to_thread(set_group, path, group, on_mismatch_only=on_mismatch_only)
-    elif path.stat().st_mode & stat.S_IRWXO != stat.S_IRWXO:
+        return
+    with on_host():
+        mode = path.stat().st_mode
+    if mode & stat.S_IRWXO != stat.S_IRWXO:
         raise VolumeError(
             f"fsGroup {group} cannot be applied to {path} without root or a subordinate id; "
             "remove fsGroup, or open the directory to all users with chmod o+rwx"
@@ -56,7 +60,8 @@ def set_group(path: Path, group: int, *, on_mismatch_only: bool = False) -> None
 
     Other pods may be writing, so it opens one path component at a time and follows no symlinks.
     """
-    folder = os.open(path, _OPEN_DIRECTORY)
+    with on_host():
+        folder = os.open(path, _OPEN_DIRECTORY)
     try:
         info = os.fstat(folder)
         root_matches = info.st_gid == group and info.st_mode & _FOLDER_MODE == _FOLDER_MODE

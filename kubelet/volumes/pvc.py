@@ -10,6 +10,7 @@ from pathlib import Path
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import hostpath, nfs, ownership
@@ -113,7 +114,9 @@ class ClaimVolumes:
             )
         node_path = (spec.get("hostPath") or spec.get("local") or {}).get("path", "")
         kind = (spec["hostPath"].get("type") or "") if "hostPath" in spec else "Directory"
-        path = await _prepare(pod, persistent_volume, self.host.place(node_path, kind))
+        with on_host():
+            path = self.host.place(node_path, kind)
+        path = await _prepare(pod, persistent_volume, path)
         return Source(path, readonly or self.host.readonly(node_path))
 
     def _local_directory(self, pod: Object, name: str) -> Path:
@@ -190,14 +193,15 @@ async def _prepare(pod: Object, volume: Object, path: Path) -> Path:
     Any path is allowed, since only administrators can create PersistentVolumes.
     """
     spec = volume["spec"]
-    if "hostPath" in spec:
-        hostpath.prepare(path, spec["hostPath"].get("type") or "")
-        return path
-    if "local" not in spec:
-        raise VolumeError("no volume plugin matched")
-    if spec.get("volumeMode") == "Block":
-        return hostpath.block_device(path)
-    if not path.is_dir():
-        raise VolumeError(f'path "{path}" does not exist')
+    with on_host():
+        if "hostPath" in spec:
+            hostpath.prepare(path, spec["hostPath"].get("type") or "")
+            return path
+        if "local" not in spec:
+            raise VolumeError("no volume plugin matched")
+        if spec.get("volumeMode") == "Block":
+            return hostpath.block_device(path)
+        if not path.is_dir():
+            raise VolumeError(f'path "{path}" does not exist')
     await ownership.set_volume_ownership(pod, path)
     return path

@@ -9,8 +9,8 @@ the event loop (:mod:`.streams`), to avoid a thread for each. Read :mod:`.runtim
 
 Podman serves the same API, except for what :mod:`._podman` does through its own.
 
-Docker cannot put a pod in the node's network namespace, so ``hostNetwork`` pods use the network of the engine's
-host. Cgroup parents are left to the engine, except for pods with pod-level limits (:mod:`._podcgroups`).
+``hostNetwork`` pods are in the node's network namespace (:mod:`._hostnetwork`). Cgroup parents are left to the
+engine, except for pods with pod-level limits (:mod:`._podcgroups`).
 """
 
 from typing import TYPE_CHECKING

@@ -6,6 +6,7 @@ Otherwise each container has the pod's limits for itself.
 
 import contextlib
 
+from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.cri.api import PodSandboxConfig
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
@@ -20,7 +21,8 @@ class PodCgroups:
     """The pod cgroups of one node. Pods without pod-level limits stay where the engine puts them."""
 
     def __init__(self, root_dir: str) -> None:
-        self._cgroups = node_cgroups(root_dir)
+        with on_host():
+            self._cgroups = node_cgroups(root_dir)
         self._is_usable = False
 
     async def start(self, engine: Engine) -> None:
@@ -33,7 +35,8 @@ class PodCgroups:
     def create(self, config: PodSandboxConfig) -> None:
         """Create the pod's cgroup with its limits, if the pod gets one."""
         if self._has_cgroup(config):
-            self._cgroups.create_for_pod(f"pod{config.metadata.uid}", config)
+            with on_host():
+                self._cgroups.create_for_pod(f"pod{config.metadata.uid}", config)
 
     def host_config(self, config: PodSandboxConfig) -> dict[str, str]:
         """Return the ``HostConfig`` fields that put a container into its pod's cgroup."""
@@ -43,5 +46,5 @@ class PodCgroups:
 
     def remove(self, uid: str) -> None:
         """Remove a pod's cgroup, if it has one. Call when its last sandbox is gone."""
-        with contextlib.suppress(OSError):  # a process may take a moment to end; purge finds what is left
+        with contextlib.suppress(OSError), on_host():  # a process may take a moment to end; purge finds what is left
             self._cgroups.remove(f"pod{uid}")

@@ -85,7 +85,7 @@ def spec(config: dict[str, Any], seccomp_path: str) -> dict[str, Any]:
         ],
         # Podman would otherwise edit the pod's files, or the sandbox's.
         "use_image_resolve_conf": True,
-        "use_image_hosts": host["NetworkMode"] != "host" or any(m["Target"] == "/etc/hosts" for m in mounts),
+        "use_image_hosts": True,
         "resource_limits": {"pids": {"limit": -1}} | _resources(host),  # Podman's default is 2048
         "oom_score_adj": host["OomScoreAdj"],
         "sysctl": host.get("Sysctls"),

@@ -21,6 +21,10 @@ NODE = "minik8s.io/node"
 ROOT_DIR = "minik8s.io/root-dir"
 METADATA = "minik8s.io/metadata"
 _OWN = (TYPE, SANDBOX_ID, LOG_PATH, NODE, ROOT_DIR, METADATA)
+# Not "k8s": a kubelet with cri-dockerd on the same engine, such as Docker Desktop's, removes those as its orphans.
+_NAME_PREFIX = "mk8s"
+# The kubelet does not label volumes, so a container that SELinux confines could not read them.
+_NO_SELINUX = "label=disable"
 
 # PRIVATE is left unspecified. The engine defaults to it, except for mounts that contain its own directory (its
 # volumes, or "/"), for which it rejects an explicit "private".
@@ -43,12 +47,12 @@ def nanoseconds(text: str) -> int:
 
 def sandbox_name(config: api.PodSandboxConfig) -> str:
     pod = config.metadata
-    return f"k8s_POD_{pod.name}_{pod.namespace}_{pod.uid}_{pod.attempt}"
+    return f"{_NAME_PREFIX}_POD_{pod.name}_{pod.namespace}_{pod.uid}_{pod.attempt}"
 
 
 def container_name(config: api.ContainerConfig, sandbox: api.PodSandboxConfig) -> str:
     pod = sandbox.metadata
-    return f"k8s_{config.metadata.name}_{pod.name}_{pod.namespace}_{pod.uid}_{config.metadata.attempt}"
+    return f"{_NAME_PREFIX}_{config.metadata.name}_{pod.name}_{pod.namespace}_{pod.uid}_{config.metadata.attempt}"
 
 
 def _labels(kind: str, labels: dict[str, str], annotations: dict[str, str], metadata: Any) -> dict[str, str]:
@@ -76,7 +80,7 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
     """Build a pause container's HostConfig.
 
     With ``own_network``, Docker gives it no network because the kubelet attaches it to the pod network afterwards;
-    otherwise it joins Docker's bridge. A hostNetwork pod uses the host's network in both cases.
+    otherwise it joins Docker's bridge. A hostNetwork pod starts in the host's network in both cases.
     """
     network = "none" if own_network else "bridge"
     host_config: dict[str, Any] = {
@@ -87,7 +91,7 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
         "OomScoreAdj": 0,
         # The pause process needs no privileges, and with a shared PID namespace the pod sees it as PID 1.
         "CapDrop": ["ALL"],
-        "SecurityOpt": ["no-new-privileges"],
+        "SecurityOpt": ["no-new-privileges", _NO_SELINUX],
         "ReadonlyRootfs": True,
     }
     if config.pid is NamespaceMode.NODE:
@@ -146,7 +150,7 @@ def container_host_config(
     """
     security = config.security
     host_config: dict[str, Any] = {
-        "NetworkMode": "host" if sandbox_config.network is NamespaceMode.NODE else f"container:{sandbox}",
+        "NetworkMode": f"container:{sandbox}",
         "IpcMode": "host" if sandbox_config.ipc is NamespaceMode.NODE else f"container:{sandbox}",
         "RestartPolicy": {"Name": "no"},
         # The engine keeps the output until we have read it, also while no kubelet runs.
@@ -161,7 +165,7 @@ def container_host_config(
         "CapAdd": list(security.add_capabilities),
         "CapDrop": list(security.drop_capabilities),
         "GroupAdd": [str(group) for group in security.supplemental_groups],
-        "SecurityOpt": security_options(security),
+        "SecurityOpt": [*security_options(security), _NO_SELINUX],
         "OomScoreAdj": oom_score_adj,
         **resources(config.resources),
     }

@@ -6,6 +6,8 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+from minik8s.kubelet import _containerized
+from minik8s.kubelet._containerized import rootdir
 from minik8s.kubelet.cri.docker._podcgroups import node_cgroups
 from minik8s.kubelet.cri.docker.objects import ROOT_DIR, TYPE
 from minik8s.kubelet.network.cni import attachment
@@ -41,9 +43,15 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
         api.close()
     if not problems:
         try:
-            node_cgroups(root_dir).remove()
+            with _containerized.on_host():
+                node_cgroups(root_dir).remove()
         except OSError as error:
             problems.append(f"cgroup {error.filename}: {error.strerror}")
+    if _containerized.is_enabled():
+        try:
+            rootdir.release(Path(root))
+        except OSError as error:
+            problems.append(f"the mounts below {root}: {error}")
     problems += attachment.purge(Path(root, "docker", "network"))
     shutil.rmtree(os.path.join(root, "docker"), ignore_errors=True)
     return problems

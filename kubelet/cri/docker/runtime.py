@@ -14,9 +14,11 @@ import orjson
 
 from minik8s.componentbase.host import statefile
 from minik8s.componentbase.linux.privileges import has_root
+from minik8s.kubelet import _containerized
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, NamespaceMode, NotFound, RuntimeServiceError, SandboxState
-from minik8s.kubelet.cri.docker import _oomkills, _podman, events, objects, pause, sessions
+from minik8s.kubelet.cri.docker import _hostnetwork, _oomkills, _podman, events, objects, sessions
+from minik8s.kubelet.cri.docker._pauseimages import PauseImages
 from minik8s.kubelet.cri.docker._podcgroups import PodCgroups
 from minik8s.kubelet.cri.docker._reattach import reattach
 from minik8s.kubelet.cri.docker.engine import Engine
@@ -27,7 +29,7 @@ from minik8s.kubelet.cri.docker.streams import request
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.pins import Pins
-from minik8s.kubelet.cri.podfiles import hosts, resolv_conf
+from minik8s.kubelet.cri.podfiles import hosts, of_host, resolv_conf
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.images import _replaced, hostimage
 from minik8s.kubelet.network.factory import network
@@ -39,6 +41,7 @@ logger = logging.getLogger(__name__)
 _LOG_SECONDS = 2.0  # how long an exit is held back for the rest of its log
 _KILL_SECONDS = 10.0
 _POD_CIDR = "pod-cidr.json"
+_POD_FILES = ("resolv.conf", "hosts")
 _EVENTS = {
     "create": "CONTAINER_CREATED_EVENT",
     "start": "CONTAINER_STARTED_EVENT",
@@ -72,10 +75,9 @@ class DockerRuntime:
         self._state_dir = Path(os.path.realpath(root_dir)) / "docker"
         self._pod_cidr = pod_cidr
         self._cni = cni
-        self._pause_image = pause_image
+        self._pause_images = PauseImages(engine, images, pause_image)
         self._hide = hide
         self._log_limits = log_limits or api.LogLimits()
-        self._pause_lock = asyncio.Lock()
         self._network: Network | None = None
         self._applied_pod_cidr: str | None = None
         self._inherited: set[str] = set()  # an earlier kubelet's sandboxes, until their network has been checked
@@ -96,7 +98,7 @@ class DockerRuntime:
         """Connect to the engine, resume copying logs, watch events, and take over an earlier kubelet's sandboxes."""
         await self._engine.start()
         self._state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
-        if has_root():
+        if has_root() or _containerized.is_enabled():  # a rootless engine's containers share its user namespace
             self._network = network(self._state_dir / "network", self._cni)
             await self._pod_cgroups.start(self._engine)
         else:
@@ -168,7 +170,10 @@ class DockerRuntime:
             details = await self._engine.call("inspect_container", sandbox_id)
             if not (self._sandbox_dir(sandbox_id) / "resolv.conf").exists():
                 raise RuntimeServiceError("it was never set up completely")
-            if isinstance(self._network, PodNetwork) and details["HostConfig"]["NetworkMode"] != "host":
+            if details["HostConfig"]["NetworkMode"] == "host":
+                if not _hostnetwork.has_joined(details["State"]["Pid"]):
+                    raise RuntimeServiceError("it is not in the node's current network namespace")
+            elif isinstance(self._network, PodNetwork):
                 await reattach(self._network, sandbox_id, f"/proc/{details['State']['Pid']}/ns/net")
         except RuntimeServiceError as error:
             logger.warning("stopping sandbox %s: %s", sandbox_id[:12], error)
@@ -240,19 +245,19 @@ class DockerRuntime:
         own_network = self._network is not None and config.network is not NamespaceMode.NODE
         if own_network and self._network is not None and not self._network.ready[0]:
             raise RuntimeServiceError(f"the pod network is not ready: {self._network.ready[1]}")
-        image, command = await self._ensure_pause_image()
+        joins_node = self._network is not None and config.network is NamespaceMode.NODE
         if config.log_directory:
             os.makedirs(config.log_directory, mode=0o755, exist_ok=True)
         host_config = objects.sandbox_host_config(config, own_network=self._network is not None)
         host_config |= self._pod_cgroups.host_config(config)
+        if joins_node:
+            host_config |= _hostnetwork.host_config()
         body: dict[str, Any] = {
-            "Image": image,
+            **await self._pause_images.ensure(joins_network=joins_node),
             "Labels": objects.sandbox_labels(config) | self._node_labels,
             "HostConfig": host_config,
             "Hostname": config.hostname,
         }
-        if command:
-            body["Entrypoint"] = command
         if "PortBindings" in host_config:
             body["ExposedPorts"] = {port: {} for port in host_config["PortBindings"]}
         sandbox_id = await self._create(objects.sandbox_name(config), body)
@@ -263,6 +268,8 @@ class DockerRuntime:
             if own_network and self._network is not None:
                 pid = (await self._engine.call("inspect_container", sandbox_id))["State"]["Pid"]
                 ip = ",".join(await self._network.join(sandbox_id, f"/proc/{pid}/ns/net", config))
+            elif joins_node:
+                await _hostnetwork.wait_joined(self._engine, sandbox_id)
             elif config.network is not NamespaceMode.NODE:
                 ip = objects.address(await self._engine.call("inspect_container", sandbox_id))
             self._write_pod_files(sandbox_id, config, ip)
@@ -271,34 +278,15 @@ class DockerRuntime:
             raise
         return sandbox_id
 
-    async def _ensure_pause_image(self) -> tuple[str, list[str]]:
-        """Return the pause image and the entrypoint to set, pulling or building the image if it is missing."""
-        if self._pause_image:
-            if await self._images.image_status(self._pause_image) is None:
-                await self._images.pull_image(self._pause_image)
-            return self._pause_image, []
-        async with self._pause_lock:
-            if await self._images.image_status(pause.DEFAULT_IMAGE) is None:
-                architecture = (await self._engine.call("version"))["Arch"]
-                data = pause.image_tar(architecture)
-                await self._engine.call("import_image_from_data", data, repository=pause.DEFAULT_IMAGE)
-        return pause.DEFAULT_IMAGE, ["/pause"]
-
     def _sandbox_dir(self, sandbox_id: str) -> Path:
         return self._state_dir / "sandboxes" / sandbox_id
 
     def _write_pod_files(self, sandbox_id: str, config: api.PodSandboxConfig, ip: str) -> None:
         directory = self._sandbox_dir(sandbox_id)
         directory.mkdir(parents=True, exist_ok=True)
-        directory.joinpath("hosts").write_text(hosts(config.hostname, ip))
+        entries = of_host("/etc/hosts") if config.network is NamespaceMode.NODE else hosts(config.hostname, ip)
+        directory.joinpath("hosts").write_text(entries, errors="surrogateescape")
         directory.joinpath("resolv.conf").write_text(resolv_conf(config.dns_config))
-
-    def _pod_files(self, sandbox_id: str, config: api.PodSandboxConfig) -> dict[str, str]:
-        directory = self._sandbox_dir(sandbox_id)
-        files = {"/etc/resolv.conf": str(directory / "resolv.conf")}
-        if config.network is not NamespaceMode.NODE:
-            files["/etc/hosts"] = str(directory / "hosts")
-        return files
 
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:
         inside = [c for c in await self.list_containers() if c.pod_sandbox_id == pod_sandbox_id]
@@ -319,7 +307,7 @@ class DockerRuntime:
         if uid and uid not in uids.values():
             self._pod_cgroups.remove(uid)
         directory = self._sandbox_dir(pod_sandbox_id)
-        for name in ("hosts", "resolv.conf"):
+        for name in _POD_FILES:
             (directory / name).unlink(missing_ok=True)
         if directory.exists():
             directory.rmdir()
@@ -377,14 +365,16 @@ class DockerRuntime:
             mounts = [*programs, *mounts]
             return await self._create_container(pod_sandbox_id, replace(config, mounts=mounts), sandbox_config)
 
-        return await self._pins.around(create, config.mounts)
+        has_subpaths = any(mount.volume for mount in config.mounts)
+        sandbox_pid = await self.container_pid(pod_sandbox_id) if has_subpaths else None
+        return await self._pins.around(create, config.mounts, sandbox_pid=sandbox_pid)
 
     async def _create_container(
         self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
     ) -> str:
         """Translate a CRI container configuration to Docker's, and create the container."""
         log = os.path.join(sandbox_config.log_directory, config.log_path) if config.log_path else ""
-        files = self._pod_files(pod_sandbox_id, sandbox_config)
+        files = {f"/etc/{name}": str(self._sandbox_dir(pod_sandbox_id) / name) for name in _POD_FILES}
         oom_score_adj = await self._allowed_oom_score(config.resources.oom_score_adj)
         body: dict[str, Any] = {
             "Image": self._images.engine_name(config.image),
@@ -405,8 +395,6 @@ class DockerRuntime:
             ),
         }
         body["HostConfig"] |= self._pod_cgroups.host_config(sandbox_config)
-        if sandbox_config.network is NamespaceMode.NODE:
-            body["Hostname"] = sandbox_config.hostname  # else it has the sandbox's
         if config.command:
             body["Entrypoint"] = config.command
         if config.args:
@@ -437,15 +425,12 @@ class DockerRuntime:
 
     async def _try_oom_score(self, score: int) -> None:
         """Start and remove a trial container with this oom_score_adj. Raises RuntimeServiceError if it cannot start."""
-        image, command = await self._ensure_pause_image()
         config: dict[str, Any] = {
-            "Image": image,
+            **await self._pause_images.ensure(),
             "Labels": {objects.TYPE: "trial", **self._node_labels},
             "HostConfig": {"NetworkMode": "none", "OomScoreAdj": score},
         }
-        if command:
-            config["Entrypoint"] = command
-        container_id = await self._create(f"k8s_trial_{secrets.token_hex(8)}", config)
+        container_id = await self._create(f"mk8s_trial_{secrets.token_hex(8)}", config)
         try:
             await self._engine.call("start", container_id)
         finally:

@@ -24,11 +24,11 @@ _UCRED = struct.Struct("3i")
 def main(engine: str, place: str, sources: list[str]) -> None:
     """Bind-mount subPaths at ``place/0``, ``place/1`` and so on, and keep them mounted until stdin closes.
 
-    ``sources`` alternates volume directories and subPaths. ``engine`` is the socket of the container engine in whose
-    mount namespace to mount, or "" for our own namespace.
+    ``sources`` alternates volume directories and subPaths. ``engine`` is the pid or socket of the container engine in
+    whose mount namespace to mount, or "" for our own namespace.
     """
     if engine:
-        _enter_namespace_of(engine)
+        _enter_namespace_of(int(engine) if engine.isdecimal() else _peer_of(engine))
     mount_points: list[str] = []
     try:
         posix.mkdir(place, 0o700)
@@ -43,12 +43,17 @@ def main(engine: str, place: str, sources: list[str]) -> None:
         posix.rmdir(place)
 
 
-def _enter_namespace_of(engine: str) -> None:
-    """Join the mount namespace of the process that listens on the socket ``engine``."""
+def _peer_of(engine: str) -> int:
+    """Return the pid of the process that listens on the socket ``engine``."""
     connection = _socket.socket(_socket.AF_UNIX, _socket.SOCK_STREAM)
     connection.connect(engine)
     pid, _uid, _gid = _UCRED.unpack(connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, _UCRED.size))
     connection.close()
+    return int(pid)
+
+
+def _enter_namespace_of(pid: int) -> None:
+    """Join the mount namespace of a process."""
     if not pid:
         raise OSError(
             _ESRCH, "the engine's processes are not to be seen from here: subPath needs the host's process namespace"
@@ -90,7 +95,7 @@ def _remove(target: str) -> None:
 
 
 def run() -> None:
-    """Run :func:`main` with the command line ``SOCKET PLACE VOLUME PATH ...``, printing any error as one line."""
+    """Run :func:`main` with the command line ``ENGINE PLACE VOLUME PATH ...``, printing any error as one line."""
     try:
         main(sys.argv[2], sys.argv[3], sys.argv[4:])
     except OSError as error:

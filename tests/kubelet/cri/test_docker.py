@@ -5,7 +5,7 @@ import shutil
 import socket
 import subprocess
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
@@ -16,6 +16,7 @@ from minik8s.kubelet.cri.api import (
     ContainerMetadata,
     ImageNotFound,
     LinuxResources,
+    Mount,
     NamespaceMode,
     NotFound,
     RuntimeServiceError,
@@ -30,6 +31,7 @@ from tests.kubelet.cri.conftest import Node
 from tests.kubelet.images.registry_server import build, tar_of
 from tests.kubelet.images.test_docker_registry import HTPASSWD, PRIVATE, push, serving
 from tests.ports import free_port
+from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.docker, pytest.mark.binary("busybox")]
 
@@ -64,10 +66,10 @@ async def node(own_network: None, busybox: str, tmp_path: Path) -> AsyncIterator
         assert await asyncio.to_thread(purge, ENDPOINT, root_dir) == []
 
 
-async def restarted(node: DockerNode) -> DockerNode:
+async def restarted(node: DockerNode, endpoint: str = ENDPOINT) -> DockerNode:
     await node.runtime.close()
     node.runtime, node.images = connect(
-        ENDPOINT, node_name="docker-test", root_dir=node.root_dir, pod_cidr="10.98.3.0/24"
+        endpoint, node_name="docker-test", root_dir=node.root_dir, pod_cidr="10.98.3.0/24"
     )
     await node.runtime.start()
     return node
@@ -154,13 +156,22 @@ async def test_forbidden_oom_score_falls_back_to_zero_and_warns_once(
     assert (said, len(warned)) in ((({"0"}), 1), (({"-997"}), 0))
 
 
-async def test_host_network_pod_has_the_node_hostname(node: DockerNode) -> None:
+async def test_host_network_pod_has_the_hostname_and_network_of_its_node(node: DockerNode) -> None:
     config = node.sandbox_config("node-7", network=NamespaceMode.NODE)
     sandbox = await node.runtime.run_pod_sandbox(config)
     fields = ContainerConfig(ContainerMetadata("main"), IMAGE, command=["sleep", "60"], log_path="main.log")
     container = await node.runtime.create_container(sandbox, fields, config)
     await node.runtime.start_container(container)
     assert await node.shell(container, "hostname") == "node-7"
+    assert await node.shell(container, "readlink /proc/self/ns/net") == os.readlink("/proc/self/ns/net")
+    pause = Path(f"/proc/{await node.runtime.container_pid(sandbox)}/status").read_text()
+    assert "CapPrm:\t0000000000000000" in pause
+
+    await restarted(node)
+    assert (await node.runtime.pod_sandbox_status(sandbox)).state is SandboxState.READY
+    syscalls.unshare(syscalls.CLONE_NEWNET)
+    await restarted(node)
+    assert (await node.runtime.pod_sandbox_status(sandbox)).state is SandboxState.NOTREADY
 
 
 def test_the_pause_program_is_an_executable_for_each_architecture() -> None:
@@ -207,6 +218,27 @@ def test_subpaths_are_pinned_in_the_engine_mount_namespace(tmp_path: Path) -> No
         assert (tmp_path / "held" / "0" / "file").read_text() == "held"
         process.communicate()
     assert not (tmp_path / "held").exists()
+
+
+@pytest.fixture
+def relay(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """An endpoint that a process in a private mount namespace relays to the engine."""
+    monkeypatch.chdir(tmp_path)
+    addresses = ["UNIX-LISTEN:docker.sock,fork", f"UNIX-CONNECT:{ENDPOINT.removeprefix('unix://')}"]
+    with subprocess.Popen(["unshare", "--mount", "socat", *addresses]) as process:
+        try:
+            eventually(Path("docker.sock").exists, "the relay listens")
+            yield "unix:///proc/self/cwd/docker.sock"
+        finally:
+            process.terminate()
+
+
+@pytest.mark.binary("socat")
+async def test_subpath_has_its_content_behind_a_socket_relay(relay: str, node: DockerNode, tmp_path: Path) -> None:
+    (tmp_path / "key").write_text("content\n")
+    await restarted(node, relay)
+    mount = Mount("/key", str(tmp_path / "key"), volume=str(tmp_path))
+    assert await node.output(await node.sandbox(), "cat /key", mounts=[mount]) == "content"
 
 
 @pytest.mark.binary("docker-registry")

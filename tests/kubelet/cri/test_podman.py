@@ -1,10 +1,11 @@
 """The Docker adapter on Podman: the runtime tests that cover where Podman differs, and the translation to its API."""
 
+import os
 from functools import partial
 
 import pytest
 
-from minik8s.kubelet.cri.api import ContainerState, Mount, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.cri.api import ContainerState, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
 from minik8s.kubelet.cri.docker import runtime
 from minik8s.kubelet.cri.docker.purge import purge
 from minik8s.kubelet.cri.shim import syscalls
@@ -33,6 +34,11 @@ test_resize = shared.test_limits_can_be_changed_while_a_container_runs
 test_seccomp_and_propagation = shared.test_seccomp_profile_and_host_mounts_apply_to_the_container
 test_writable_layer = shared.test_the_writable_layer_is_measured_without_the_image_and_volumes
 test_log_rotation = shared.test_log_rotation_loses_no_lines
+
+
+async def test_host_network_pod_is_in_the_network_of_its_node(node):
+    sandbox = await node.sandbox(network=NamespaceMode.NODE)
+    assert await node.output(sandbox, "readlink /proc/self/ns/net") == os.readlink("/proc/self/ns/net")
 
 
 async def test_failed_start_is_reported_as_an_exit(node):
