@@ -22,7 +22,7 @@ from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet import _containerized, admission
-from minik8s.kubelet._containerized import rootdir
+from minik8s.kubelet._containerized import desktop, rootdir
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
@@ -158,7 +158,7 @@ class Kubelet:
         client = self.client
         layout = self.layout
         state = self.node_state
-        host = NodeFiles(self.options.node_mounts, layout)
+        host = NodeFiles([*self.options.node_mounts, *desktop.shared_directories()], layout)
         tokens = TokenManager(client)
         self.csi = CSIPlugin(
             client,

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.componentbase.formats import reader
+from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.cri.api import ContainerConfig, Device, Mount, RuntimeServiceError
 
 log = logging.getLogger(__name__)
@@ -77,8 +78,9 @@ def _find(names: list[str]) -> dict[str, tuple[Any, Any]]:
 def _specs(folder: Path) -> Iterator[Any]:
     """Yield the valid spec files of a directory, and log the others."""
     try:
-        _check_ownership(folder.stat())
-        paths = sorted(path for path in folder.iterdir() if path.suffix in (".json", ".yaml"))
+        with on_host():
+            _check_ownership(folder.stat())
+            paths = sorted(path for path in folder.iterdir() if path.suffix in (".json", ".yaml"))
     except FileNotFoundError:
         return
     except (OSError, _InvalidSpec) as error:
@@ -95,7 +97,8 @@ def _specs(folder: Path) -> Iterator[Any]:
 
 
 def _read_spec(path: Path) -> Any:
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    with on_host():
+        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     with open(descriptor, "rb") as file:
         file_stat = os.fstat(descriptor)
         if not stat.S_ISREG(file_stat.st_mode) or file_stat.st_size > _MAX_SPEC_BYTES:
@@ -117,6 +120,7 @@ def _check_ownership(file_stat: os.stat_result) -> None:
 # --- edits ------------------------------------------------------------------------------------------------------------
 
 
+@on_host()
 def _apply_edit(config: ContainerConfig, edit: Any) -> ContainerConfig:
     """Return the config with one ``containerEdits`` section applied. Its variables replace the container's."""
     if unsupported := sorted(name for name, value in edit.items() if value and name not in _EDITS):

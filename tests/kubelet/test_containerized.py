@@ -57,3 +57,13 @@ def test_root_directory_that_differs_on_the_host_is_refused(tmp_path):
     assert "is not the directory that the engine's host has" in run_on_host(
         tmp_path, 'kubelet "rootdir.share(machine)"'
     )
+
+
+def test_directories_that_docker_desktop_shares_keep_their_names(tmp_path):
+    script = """
+    mkdir machine/Users machine/var
+    kubelet "from minik8s.kubelet._containerized import desktop
+desktop._SHARES = machine
+for mount in desktop.shared_directories(): print(mount.inside, mount.outside)"
+    """
+    assert run_on_host(tmp_path, script) == f"/Users {tmp_path}/machine/Users\n"

@@ -10,7 +10,7 @@ the event loop (:mod:`.streams`), to avoid a thread for each. Read :mod:`.runtim
 Podman serves the same API, except for what :mod:`._podman` does through its own.
 
 ``hostNetwork`` pods are in the node's network namespace (:mod:`._hostnetwork`). Cgroup parents are left to the
-engine, except for pods with pod-level limits (:mod:`._podcgroups`).
+engine, except for pods with pod-level or process limits (:mod:`._podcgroups`).
 """
 
 from typing import TYPE_CHECKING

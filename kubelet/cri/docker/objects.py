@@ -169,7 +169,7 @@ def container_host_config(
         "OomScoreAdj": oom_score_adj,
         **resources(config.resources),
     }
-    if sandbox_config.pids_limit:  # most pods have no cgroup of their own: each container has the limit
+    if sandbox_config.pids_limit:  # the pod may have no cgroup of its own
         host_config.setdefault("PidsLimit", sandbox_config.pids_limit)
     if not security.privileged:
         host_config["MaskedPaths"] = list(security.masked_paths)

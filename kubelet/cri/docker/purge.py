@@ -8,7 +8,7 @@ from typing import Any
 
 from minik8s.kubelet import _containerized
 from minik8s.kubelet._containerized import rootdir
-from minik8s.kubelet.cri.docker._podcgroups import node_cgroups
+from minik8s.kubelet.cri.docker import _podcgroups
 from minik8s.kubelet.cri.docker.objects import ROOT_DIR, TYPE
 from minik8s.kubelet.network.cni import attachment
 
@@ -27,6 +27,7 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
     except docker.errors.DockerException as error:
         return [f"the Docker engine at {endpoint} does not answer: {error}"]
     try:
+        cgroup_driver = api.info().get("CgroupDriver", "")
         entries = api.containers(all=True, filters={"label": f"{ROOT_DIR}={root}"})
         if grace_period:
             _stop(api, [entry["Id"] for entry in entries if entry["Labels"].get(TYPE) != "podsandbox"], grace_period)
@@ -43,10 +44,9 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
         api.close()
     if not problems:
         try:
-            with _containerized.on_host():
-                node_cgroups(root_dir).remove()
+            _podcgroups.remove_all(root_dir, cgroup_driver)
         except OSError as error:
-            problems.append(f"cgroup {error.filename}: {error.strerror}")
+            problems.append(f"the pods' cgroups: {error}")
     if _containerized.is_enabled():
         try:
             rootdir.release(Path(root))

@@ -262,7 +262,7 @@ class DockerRuntime:
             body["ExposedPorts"] = {port: {} for port in host_config["PortBindings"]}
         sandbox_id = await self._create(objects.sandbox_name(config), body)
         try:
-            self._pod_cgroups.create(config)
+            await self._pod_cgroups.create(config)
             await self._engine.call("start", sandbox_id)
             ip = ""
             if own_network and self._network is not None:
@@ -305,7 +305,7 @@ class DockerRuntime:
         await self._remove(pod_sandbox_id)
         uid = uids.pop(pod_sandbox_id, "")
         if uid and uid not in uids.values():
-            self._pod_cgroups.remove(uid)
+            await self._pod_cgroups.remove(uid)
         directory = self._sandbox_dir(pod_sandbox_id)
         for name in _POD_FILES:
             (directory / name).unlink(missing_ok=True)

@@ -21,7 +21,7 @@ from minik8s.kubelet.cri.api import (
     PodSandboxMetadata,
     RuntimeServiceError,
 )
-from minik8s.kubelet.cri.docker import _podcgroups, events, logs
+from minik8s.kubelet.cri.docker import _podcgroups, _slices, events, logs
 from minik8s.kubelet.cri.docker import engine as engine_module
 from minik8s.kubelet.cri.docker import runtime as runtime_module
 from minik8s.kubelet.cri.native import cgroups
@@ -119,6 +119,7 @@ async def test_pod_with_limits_gets_a_cgroup_where_the_driver_allows(
 ):
     fake, runtime, _ = docker
     fake.cgroup_driver = driver
+    monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/no-bus")
     written = {}
     hierarchies = cgroups.Hierarchies(1, dict.fromkeys(("cpu", "memory", "pids"), str(tmp_path)))
     monkeypatch.setattr(_podcgroups, "detect", lambda: hierarchies)
@@ -137,6 +138,27 @@ async def test_pod_with_limits_gets_a_cgroup_where_the_driver_allows(
         assert written[f"{tmp_path}{parent}/memory.limit_in_bytes"] == "9"
     else:
         assert (parent, written) == (None, {})
+
+
+async def test_pod_with_limits_gets_a_slice_from_systemd(docker, tmp_path, monkeypatch):
+    fake, runtime, _ = docker
+    fake.cgroup_driver = "systemd"
+    units = {}
+
+    def systemd(method, signature, *arguments):
+        if method == "StartTransientUnit":
+            units[arguments[0]] = {name: value for name, (_, value) in arguments[2]}
+        elif method == "StopUnit":
+            del units[arguments[0]]
+        return ([(name,) for name in units],)
+
+    monkeypatch.setattr(_slices, "_call", systemd)
+    monkeypatch.setattr(_podcgroups, "has_root", lambda: True)
+    await runtime._pod_cgroups.start(runtime._engine)
+    await runtime.run_pod_sandbox(replace(POD, cpu_quota=50_000, pids_limit=7))
+    assert units == {fake.created[0]["HostConfig"]["CgroupParent"]: {"CPUQuotaPerSecUSec": 500_000, "TasksMax": 7}}
+    _podcgroups.remove_all(str(tmp_path), "systemd")
+    assert units == {}
 
 
 async def test_the_event_watcher_survives_bad_events_and_a_broken_stream(docker, caplog):

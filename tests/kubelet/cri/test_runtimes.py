@@ -150,9 +150,6 @@ async def test_memory_beyond_the_limit_is_an_oom_kill(node: AnyNode) -> None:
 async def test_pod_level_memory_limit_holds_its_containers(node: AnyNode) -> None:
     pod = node.sandbox_config(cpu_shares=2, memory_limit_in_bytes=32 << 20)
     sandbox = await node.runtime.run_pod_sandbox(pod)
-    is_docker = node.engine.endpoint == DOCKER
-    if is_docker and (await node.runtime._engine.call("info"))["CgroupDriver"] != "cgroupfs":
-        pytest.skip("with the systemd driver, Docker's pods have no cgroup")
     hog = "while [ ! -e /go ]; do sleep 0.02; done; exec dd if=/dev/zero of=/dev/null bs=200M count=1"
     unlimited = ContainerConfig(ContainerMetadata("main"), BUSYBOX, command=["/bin/sh", "-c", hog], log_path="main.log")
     container = await node.runtime.create_container(sandbox, unlimited, pod)
