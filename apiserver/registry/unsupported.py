@@ -59,7 +59,7 @@ TABLE = (
     Row(
         "PodSpec",
         "resources",
-        "with Podman, Compose, or an engine on systemd's cgroups, limits apply to each container, not to their sum",
+        "with Podman, rootless Docker, or containerd on systemd, limits apply to each container, not to their sum",
         lambda resources, spec: bool(resources.get("limits")) and _has_several_containers(spec),
     ),
     Row("LifecycleHandler", "tcpSocket", "the hook always fails, as upstream; use exec, httpGet or sleep"),

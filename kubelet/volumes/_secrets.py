@@ -8,7 +8,9 @@ import struct
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet import _containerized
+from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.volumes import mounting
 
 log = logging.getLogger(__name__)
@@ -23,6 +25,8 @@ def runtime_sees_mounts(endpoint: str) -> bool:
     Otherwise it might give containers the empty directory below a mount.
     """
     if endpoint.startswith("native") or _containerized.is_enabled():
+        return True
+    if is_docker(endpoint) and has_root():  # the adapter carries them over if need be
         return True
     try:
         with socket.socket(socket.AF_UNIX) as connection:

@@ -3,6 +3,8 @@
 Calls go over the system bus, and block. They raise OSError.
 """
 
+import contextlib
+from pathlib import Path
 from typing import Any
 
 from jeepney import DBusAddress, DBusErrorResponse, new_method_call
@@ -55,6 +57,10 @@ class Slices:
         """Stop the slice of this pod, or by default of all."""
         for name in self.loaded(uid):
             _call("StopUnit", "ss", name, "replace")
+            with on_host():  # on cgroup v1, runc also uses hierarchies that systemd does not clean up
+                for directory in Path("/sys/fs/cgroup").glob(f"*/{name}"):
+                    with contextlib.suppress(OSError):  # systemd was quicker
+                        directory.rmdir()
 
 
 def _call(method: str, signature: str, *arguments: Any) -> Any:

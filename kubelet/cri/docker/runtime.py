@@ -365,8 +365,8 @@ class DockerRuntime:
             mounts = [*programs, *mounts]
             return await self._create_container(pod_sandbox_id, replace(config, mounts=mounts), sandbox_config)
 
-        has_subpaths = any(mount.volume for mount in config.mounts)
-        sandbox_pid = await self.container_pid(pod_sandbox_id) if has_subpaths else None
+        may_pin = self._network is not None and bool(config.mounts)
+        sandbox_pid = await self.container_pid(pod_sandbox_id) if may_pin else 0
         return await self._pins.around(create, config.mounts, sandbox_pid=sandbox_pid)
 
     async def _create_container(

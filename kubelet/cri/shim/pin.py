@@ -21,19 +21,23 @@ _EINVAL = 22
 _UCRED = struct.Struct("3i")
 
 
-def main(engine: str, place: str, sources: list[str]) -> None:
+def main(engine: str, place: str, sources: list[str], *, carry: bool = False) -> None:
     """Bind-mount subPaths at ``place/0``, ``place/1`` and so on, and keep them mounted until stdin closes.
 
     ``sources`` alternates volume directories and subPaths. ``engine`` is the pid or socket of the container engine in
-    whose mount namespace to mount, or "" for our own namespace.
+    whose mount namespace to mount, or "" for our own namespace. The sources are opened there too, or with ``carry``
+    in our own.
     """
+    subpaths = list(zip(sources[::2], sources[1::2], strict=True))
+    carried = [_clone(volume, path) for volume, path in subpaths] if carry else []
     if engine:
         _enter_namespace_of(int(engine) if engine.isdecimal() else _peer_of(engine))
+    trees = carried or [_clone(volume, path) for volume, path in subpaths]
     mount_points: list[str] = []
     try:
         posix.mkdir(place, 0o700)
-        for number, (volume, path) in enumerate(zip(sources[::2], sources[1::2], strict=True)):
-            _mount(volume, path, f"{place}/{number}", mount_points)
+        for number, tree in enumerate(trees):
+            _mount(tree, f"{place}/{number}", mount_points)
         posix.write(1, b"mounted\n")
         while posix.read(0, 4096):
             pass
@@ -69,21 +73,27 @@ def _enter_namespace_of(pid: int) -> None:
     posix.close(engine_namespace)
 
 
-def _mount(volume: str, path: str, target: str, mount_points: list[str]) -> None:
+def _clone(volume: str, path: str) -> int:
     fd = paths.beneath(volume, path)
     try:
-        if stat.S_ISDIR(posix.fstat(fd).st_mode):
-            posix.mkdir(target, 0o700)
-        else:
-            posix.close(posix.open(target, posix.O_WRONLY | posix.O_CREAT | posix.O_EXCL | posix.O_CLOEXEC, 0o600))
-        mount_points.append(target)
-        syscalls.mount(paths.by_descriptor(fd), target, "", syscalls.MS_BIND | syscalls.MS_REC)
+        return syscalls.open_tree(paths.by_descriptor(fd))
     finally:
         posix.close(fd)
 
 
+def _mount(tree: int, target: str, mount_points: list[str]) -> None:
+    if stat.S_ISDIR(posix.fstat(tree).st_mode):
+        posix.mkdir(target, 0o700)
+    else:
+        posix.close(posix.open(target, posix.O_WRONLY | posix.O_CREAT | posix.O_EXCL | posix.O_CLOEXEC, 0o600))
+    mount_points.append(target)
+    syscalls.move_mount(tree, target)
+
+
 def _remove(target: str) -> None:
     try:
+        # Otherwise the unmount would propagate to the mounts below a shared source.
+        syscalls.mount("", target, "", syscalls.MS_SLAVE | syscalls.MS_REC)
         syscalls.umount(target)
     except OSError as error:
         if error.errno != _EINVAL:  # EINVAL: it was not mounted yet
@@ -94,10 +104,10 @@ def _remove(target: str) -> None:
         posix.unlink(target)
 
 
-def run() -> None:
+def run(*, carry: bool = False) -> None:
     """Run :func:`main` with the command line ``ENGINE PLACE VOLUME PATH ...``, printing any error as one line."""
     try:
-        main(sys.argv[2], sys.argv[3], sys.argv[4:])
+        main(sys.argv[2], sys.argv[3], sys.argv[4:], carry=carry)
     except OSError as error:
         prefix = f"{error.filename}: " if error.filename else ""
         posix.write(2, f"{prefix}{error.strerror}\n".encode())
