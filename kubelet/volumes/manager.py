@@ -161,7 +161,9 @@ class VolumeManager:
             path.mkdir(mode=0o777, parents=True)
             path.chmod(0o777)
         medium = source.get("medium") or ""
-        if medium == "Memory" and self._root and not mounting.is_mount(path):
+        may_mount = self._root or self._secrets_in_memory
+        # A tmpfs would hide the files of a volume that an earlier release kept on the disk.
+        if medium == "Memory" and may_mount and not mounting.is_mount(path) and not any(path.iterdir()):
             mounting.mount_tmpfs(path, _memory.tmpfs_size(pod, source, self._allocatable))
         elif hugepages.is_medium(medium) and not mounting.is_mount(path):
             mounting.mount_huge_pages(path, _page_size(medium, pod))
