@@ -62,8 +62,11 @@ x-kubelet: &kubelet
   stop_grace_period: 1m
   # The proxy shares this hosts file, and gives the address to pods as host.minik8s.internal.
   extra_hosts: ["host.docker.internal:host-gateway"]
-  # Set here because the proxy, which shares this network namespace, has no permission to set it.
-  sysctls: {net.ipv4.conf.all.route_localnet: 1}
+  # Set here because the proxy, which shares this network namespace, has no permission to set them.
+  sysctls:
+    net.ipv4.conf.all.route_localnet: 1
+    net.netfilter.nf_conntrack_tcp_timeout_established: 86400
+    net.netfilter.nf_conntrack_tcp_timeout_close_wait: 3600
   # admin stops after the kubelets, and removes what they leave in the engine.
   depends_on: [apiserver-lb, admin]
   healthcheck:

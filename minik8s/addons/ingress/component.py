@@ -79,6 +79,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
             await gateways.run()
 
         try:
+            await client.wait_ready()  # informers back off for seconds; a starting API server is ready sooner
             await first_failure(controller.informers.run(), controller.run(), serve(), serve_gateways())
         finally:
             for server in servers:

@@ -5,6 +5,7 @@ missing, or an empty string.
 """
 
 import asyncio
+import re
 import ssl
 import time
 from collections.abc import Awaitable, Callable
@@ -28,7 +29,8 @@ async def wait_for(subject: str, check: Callable[[], Awaitable[str]]) -> None:
         try:
             problem = await check()
         except (ApiError, TransportError) as error:
-            problem = describe(error)
+            # A failing /readyz lists its passing checks too.
+            problem = re.sub(r"(?m)^\[\+\].*\n", "", describe(error)).partition("\n")[0] or repr(error)
         if not problem:
             return
         if time.monotonic() - reported_at > _REPORT_SECONDS:
