@@ -1,6 +1,7 @@
 """Backups of a stopped cluster, and archives that are none."""
 
 import io
+import json
 import os
 import tarfile
 from collections.abc import Callable
@@ -9,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _archive, backup
+from minik8s.cluster.operations import _archive, _datadirs, backup
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -95,6 +96,58 @@ def test_save_fails_if_a_pod_writes_meanwhile(tmp_path: Path, monkeypatch: pytes
     with pytest.raises(ClusterError, match=r"notes changed while it was being saved.*mk8s down"):
         backup.save(home, tmp_path / "backup.tgz", QUIET)
     assert os.listdir(tmp_path) == ["home"]
+
+
+def test_save_refuses_a_missing_volume_and_names_what_it_leaves_out(tmp_path: Path) -> None:
+    home = stopped_cluster(tmp_path / "home")
+    spec = Spec.load(home)
+    (tmp_path / "hook.yaml").write_text("client-key: hook.key")
+    (tmp_path / "hook.key").touch()
+    spec.settings["flags"] = {"apiserver": [f"--audit-webhook-config-file={tmp_path}/hook.yaml"]}
+    spec.save(home)
+    metadata = {"annotations": {"pv.kubernetes.io/provisioned-by": "minik8s.io/local"}}
+    volumes = {
+        "pvc-1": {"metadata": metadata, "spec": {"local": {"path": f"/{VOLUME}"}}, "status": {"phase": "Bound"}},
+        "share": {"metadata": {}, "spec": {"nfs": {}}},
+    }
+    values = {f"/registry/persistentvolumes/{name}": json.dumps(value).encode() for name, value in volumes.items()}
+    _datadirs.rebuild(home, spec, None, values, rewinds=False)
+    (home.path / ".backup.killed").mkdir()
+    (home.path / ".backup.killed/partial").symlink_to(tmp_path / ".earlier.tgz.1")
+    (tmp_path / ".earlier.tgz.1").touch()
+    with pytest.raises(ClusterError, match="the data of volume pvc-1 is missing"):
+        backup.save(home, tmp_path / "backup.tgz", QUIET)
+    assert [*tmp_path.glob("*.tgz*"), *home.path.glob(".backup.*")] == []
+
+    (home.path / VOLUME).mkdir(parents=True)
+    output = io.StringIO()
+    backup.save(home, tmp_path / "backup.tgz", Progress(output))
+    assert "volume share was not provisioned" in output.getvalue()
+    assert f"hook.key (named in {tmp_path}/hook.yaml) is not in the backup" in output.getvalue()
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_plain_users_image_layers_are_restored_for_root(saved: Path, tmp_path: Path, version: int) -> None:
+    images = "nodes/.images"
+    header = json.dumps({"format": version, "name": "demo", "location": "/old/demo"}).encode()
+    repack = repacked(
+        *({"name": images + name, "type": tarfile.DIRTYPE} for name in ("", "/seals", "/layers")),
+        {"name": f"{images}/seals/a"},
+        {
+            "name": f"{images}/layers/a",
+            "type": tarfile.DIRTYPE,
+            "pax_headers": {"SCHILY.xattr.user.overlay.opaque": "y"},
+        },
+        {"name": f"{images}/layers/a/whiteout", "type": tarfile.CHRTYPE},
+        contents={"backup.json": header},
+    )
+    (tmp_path / "theirs.tgz").write_bytes(repack(saved.read_bytes()))
+    home = Home("other", tmp_path)
+    backup.restore(tmp_path / "theirs.tgz", home, QUIET)
+    assert os.getxattr(home.path / images / "layers/a", "trusted.overlay.opaque") == b"y"
+    assert (home.path / images / "layers/a/whiteout").is_char_device()
+    assert (home.path / images / "seals/a").exists() == (version == 2)  # format 1 lacks devices, which a seal counts
 
 
 def repacked(*extra: dict, contents: dict[str, bytes | None] | None = None) -> Callable[[bytes], bytes]:
