@@ -75,6 +75,7 @@ class _Endpoint(NamedTuple):
 # --- informer indexes ---
 
 _BY_ADDRESS = "address"
+_BY_HOSTNAME = "hostname"
 _BY_NAMESPACE = "namespace"
 _BY_SERVICE = "service"
 
@@ -92,6 +93,14 @@ def _namespace(obj: Object) -> Sequence[str]:
 def _service_keys(endpoint_slice: Object) -> Sequence[str]:
     key = service_key(endpoint_slice)
     return [key] if key else []
+
+
+def _hostname_keys(endpoint_slice: Object) -> Sequence[str]:
+    """Return ``namespace/service/hostname`` for each of a slice's endpoints."""
+    key = service_key(endpoint_slice)
+    return [
+        f"{key}/{_hostname(entry)}" for entry in endpoint_slice.get("endpoints") or () if key and entry["addresses"]
+    ]
 
 
 def _named_addresses(endpoint_slice: Object) -> Sequence[str]:
@@ -117,6 +126,7 @@ class Zone:
         services.add_index(_BY_ADDRESS, _service_addresses)
         services.add_index(_BY_NAMESPACE, _namespace)
         slices.add_index(_BY_SERVICE, _service_keys)
+        slices.add_index(_BY_HOSTNAME, _hostname_keys)
         slices.add_index(_BY_ADDRESS, _named_addresses)
 
     def find(self, name: str, kind: str) -> LookupResult | None:
@@ -182,18 +192,23 @@ class Zone:
         base = ".".join(name.split(".")[len(prefix) :])
         hostname = prefix[0] if len(prefix) == 1 else ""
         if hostname or not _service_addresses(service):
-            endpoints = [e for e in self._endpoints(key) if not hostname or e.hostname == hostname]
+            endpoints = list(self._endpoints(key, hostname))
             return _of_endpoints(name, kind, base, endpoints, named_port)
         return _of_cluster_ips(name, kind, base, service, named_port)
 
-    def _endpoints(self, key: str) -> Iterator[_Endpoint]:
-        """Yield a Service's ready endpoints. With publishNotReadyAddresses, all are listed as ready."""
-        for endpoint_slice in self._slices.by_index(_BY_SERVICE, key):
+    def _endpoints(self, key: str, hostname: str) -> Iterator[_Endpoint]:
+        """Yield a Service's ready endpoints: all, or those with ``hostname``. With publishNotReadyAddresses, all are
+        listed as ready.
+        """
+        index = (_BY_HOSTNAME, f"{key}/{hostname}") if hostname else (_BY_SERVICE, key)
+        for endpoint_slice in self._slices.by_index(*index):
             kind = _ADDRESS_TYPES.get(endpoint_slice["addressType"])
             if kind is None:
                 continue
             ports = tuple(_port(port) for port in endpoint_slice.get("ports") or () if port.get("port"))
             for entry in endpoint_slice.get("endpoints") or ():
+                if hostname and _hostname(entry) != hostname:
+                    continue
                 if (entry.get("conditions") or {}).get("ready") is not False:
                     address = entry["addresses"][0]
                     yield _Endpoint(_hostname(entry), kind, address, ports)

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.proxy.dns.zone import Zone
-from tests.proxy.dns.cluster import zone
+from tests.proxy.dns.cluster import ADDRESS, endpoint, endpoint_slice, headless, informer, zone
 
 NXDOMAIN, NODATA = "NXDOMAIN", ""
 
@@ -116,3 +116,13 @@ def test_names_of_the_developers_machine_resolve_if_its_address_is_known(tool: s
     assert said(zone("10.64.0.1"), name, "AAAA") == NODATA
     assert said(zone("10.64.0.1"), f"other.{tool}.internal", "A") == "elsewhere"
     assert said(zone(), name, "A") == "elsewhere"
+
+
+def test_a_member_of_a_headless_service_is_found_without_reading_the_other_slices():
+    slices = [endpoint_slice("db", [endpoint(f"10.244.0.{number}", f"db-{number}")], []) for number in range(3)]
+    for number, each in enumerate(slices):
+        each["metadata"]["name"] = f"db-{number}"
+    large = Zone("cluster.local", ADDRESS, informer("services", [headless("db")]), informer("endpointslices", slices))
+    slices[0].clear()  # reading these would now raise
+    slices[2].clear()
+    assert said(large, "db-1.db.default.svc.cluster.local", "A") == "10.244.0.1"
