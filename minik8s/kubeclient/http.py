@@ -32,6 +32,8 @@ _IDLE_SECONDS = 60.0
 _FRESH_SECONDS = 0.05
 #: The limit on concurrent requests; further ones queue. Streams are long-lived and do not count.
 MAX_IN_FLIGHT = 64
+#: The limit on streams that connect at once. A thousand watches would keep other clients out of a restarted server.
+_MAX_CONNECTING_STREAMS = 16
 #: Buffered bytes of a stream at which reading pauses and resumes.
 _HIGH_WATER = 1 << 20
 _LOW_WATER = 1 << 18
@@ -194,6 +196,7 @@ class HttpClient(Transport):
         self._open: set[_Connection] = set()
         self._closed = False
         self._in_flight = asyncio.Semaphore(MAX_IN_FLIGHT)
+        self._connecting_streams = asyncio.Semaphore(_MAX_CONNECTING_STREAMS)
 
     def clock(self) -> float:
         return asyncio.get_running_loop().time()
@@ -217,7 +220,8 @@ class HttpClient(Transport):
     async def _stream(
         self, request: bytes, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response, None]:
-        connection = await self._acquire()
+        async with self._connecting_streams:
+            connection = await self._acquire()
         exchange = connection.send(request, streaming=True)
         watchdog = _Watchdog(connection, timeout)
         try:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from minik8s.componentbase.world import World, enter
-from minik8s.kubeclient.http import _FRESH_SECONDS, HttpClient
+from minik8s.kubeclient.http import _FRESH_SECONDS, _MAX_CONNECTING_STREAMS, HttpClient
 from minik8s.kubeclient.wire import ConnectError, ConnectionBroken, ReadTimeout, Response, TransportError
 from tests.steady import steady
 from tests.waiting import eventually_async, stretched
@@ -322,3 +322,26 @@ async def test_request_is_not_sent_on_a_connection_closed_while_the_loop_was_bus
             hang_up()
         assert (await client.request("POST", "/", content=b"once", timeout=30)).content == b"ok"
     assert [body for _, body in server.requests if body] == [b"once"]
+
+
+async def test_streams_connect_a_few_at_a_time_and_requests_do_not_queue_behind_them() -> None:
+    dials = []
+    reachable = asyncio.Event()
+
+    class SlowNetwork(World):
+        async def connect(self, protocol: Any, host: str, port: int, **options: Any) -> Any:
+            dials.append(port)
+            await reachable.wait()
+            return await super().connect(protocol, host, port, **options)
+
+    async def stream(client: HttpClient) -> list[Any]:
+        return [part async for part in client.stream("/", timeout=60, read_timeout=None)]
+
+    enter(SlowNetwork())
+    async with serving(saying(OK)) as (client, served):
+        calls = asyncio.gather(*(stream(client) for _ in range(50)), get(client, timeout=60))
+        await asyncio.sleep(0)
+        assert len(dials) == _MAX_CONNECTING_STREAMS + 1
+        reachable.set()
+        await calls
+        assert len(served.requests) == 51
