@@ -8,6 +8,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import FieldManager
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Cacher, Entry
 from minik8s.apiserver.forms import AnyForm, Converter, PlainForm, form_for
 from minik8s.apiserver.managedfields import field_manager
@@ -48,7 +49,7 @@ class Endpoint:
         self.plain = PlainForm(resource, self.codec, converter)
         self.warnings: Callable[[Object], list[str]] = strategy.warnings  # returns the warnings for a new object
         self.convert: Callable[[Object], Awaitable[Object]] | None = None  # to this version, by conversion webhook
-        self.read_back: Callable[[Object], Awaitable[Object]] | None = None  # to the storage version and back, likewise
+        self.read_back: Callable[[Object], Awaitable[Object]] | None = None  # to the storage version and back
         self.allocate: Allocate | None = None
         self.release: Release | None = None
         self._fields: dict[str, FieldManager] = {}
@@ -108,7 +109,9 @@ class Endpoint:
     async def read_from_store(self, key: str) -> tuple[Object, int] | None:
         """Read an object and its revision from the store, bypassing the cache; return None if it does not exist."""
         stored = await self.store.get(self.storage_key(key))
-        return None if stored is None else (self.decode_value(stored.value, stored.revision), stored.revision)
+        if stored is None:
+            return None
+        return await sliced(self.decode_value, stored.value, stored.revision), stored.revision
 
 
 def copy_of(obj: Object) -> Object:

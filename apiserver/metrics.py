@@ -4,23 +4,28 @@ Every request is counted, so counting is an addition in a dict, several times ch
 metric objects. Custom collectors hand the counts to prometheus-client, which is imported on the first scrape.
 """
 
+import copy
 import os
 import resource as rlimits
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cache
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.histogram import Histogram as Histogram
 from minik8s.componentbase.host import system
+from minik8s.componentbase.preemption import checkpointed
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
 _DURATION_LABELS = ("group", "resource", "scope", "subresource", "verb", "version")
 _REQUEST_LABELS = ("code", *_DURATION_LABELS)
+_LABEL_ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 Labels = tuple[str, ...]
 Family: TypeAlias = "Metric"
@@ -100,23 +105,31 @@ class Metrics:
 
     def render(self) -> str:
         """Return all metrics in Prometheus' text format."""
-        lines: list[str] = []
-        for collector in (self, *self.collectors.values()):
+        lines = _lines(self._counters_and_gauges())
+        for latencies in self._latencies():
+            lines += _latency_lines(*latencies)
+        for collector in list(self.collectors.values()):
             lines += exposition(collector)
-        for source in self.more.values():
+        for source in list(self.more.values()):
             source.render(lines)
         return "\n".join(lines) + "\n" + BUILD_INFO
 
     def collect(self) -> Iterator[Family]:
         """Yield the request, storage and process metrics."""
-        yield counter("apiserver_request_total", "Requests served.", _REQUEST_LABELS, self.requests)
-        yield histogram("apiserver_request_duration_seconds", "Request latency.", _DURATION_LABELS, self.durations)
-        yield histogram(
+        yield from self._counters_and_gauges()
+        for name, help, values in self._latencies():
+            yield histogram(name, help, _DURATION_LABELS, values)
+
+    def _latencies(self) -> Iterator[tuple[str, str, Mapping[Labels, Histogram]]]:
+        yield "apiserver_request_duration_seconds", "Request latency.", self.durations
+        yield (
             "apiserver_request_sli_duration_seconds",
             "Request latency, without admission webhooks and flow control's queues.",
-            _DURATION_LABELS,
             self._sli_durations(),
         )
+
+    def _counters_and_gauges(self) -> Iterator[Family]:
+        yield counter("apiserver_request_total", "Requests served.", _REQUEST_LABELS, self.requests)
         yield counter(
             "apiserver_request_terminations_total",
             "Requests that flow control rejected, or that timed out.",
@@ -140,11 +153,38 @@ class Metrics:
 
 def exposition(collector: Collector) -> list[str]:
     """Return a collector's metrics as lines of Prometheus' text format."""
+    return _lines(collector.collect())
+
+
+def _lines(families: Iterable[Family]) -> list[str]:
     from prometheus_client import generate_latest
 
-    lines = generate_latest(cast(Any, collector)).decode().split("\n")[:-1]
+    snapshot: list[Any] = [copy.copy(family) for family in families]
+    for family in snapshot:
+        family.samples = checkpointed(family.samples)
+    lines = generate_latest(cast(Any, SimpleNamespace(collect=lambda: snapshot))).decode().split("\n")[:-1]
     # prometheus-client ends the name of every counter in _total, but some of upstream's end in _count.
     return [line.replace("_count_total ", "_count ", 1) if line.startswith("#") else line for line in lines]
+
+
+def _latency_lines(name: str, help: str, values: Mapping[Labels, Histogram]) -> list[str]:
+    """Format request latencies as prometheus-client does, but the labels once for a histogram, not for each bucket.
+
+    With many CRDs these are nearly the whole page. Each string holds the lines of one histogram.
+    """
+    from prometheus_client.utils import floatToGoString
+
+    number = cache(floatToGoString)
+    lines = [f"# HELP {name} {help}", f"# TYPE {name} histogram"]
+    for key, value in checkpointed(sorted(values.items())):
+        labels = zip(_DURATION_LABELS, key, strict=True)
+        group, *after_le = [f'{label}="{text.translate(_LABEL_ESCAPES)}"' for label, text in labels]
+        rest = ",".join(after_le)
+        samples = [f'{name}_bucket{{{group},le="{bound}",{rest}}} {number(count)}' for bound, count in value.buckets()]
+        samples.append(f"{name}_count{{{group},{rest}}} {number(sum(value.counts))}")
+        samples.append(f"{name}_sum{{{group},{rest}}} {number(value.total)}")
+        lines.append("\n".join(samples))
+    return lines
 
 
 def counter(name: str, help: str, names: Labels, values: Mapping[Labels, float]) -> Family:

@@ -2,7 +2,9 @@
 sent.
 """
 
+from bisect import bisect_right
 from collections.abc import Iterator, Sequence
+from itertools import accumulate
 
 #: Small enough that a joined piece is still in the CPU cache when it is encrypted.
 PIECE_BYTES = 256 * 1024
@@ -32,14 +34,22 @@ class Pieces:
         if self._length <= PIECE_BYTES:
             yield bytes(self)
             return
-        parts = self._parts
-        separator = self._separator
-        step = max(PIECE_BYTES * len(parts) // self._length, 1)
         yield self._start
-        for first in range(0, len(parts), step):
-            prefix = separator if first else b""
-            yield prefix + separator.join(parts[first : first + step])
+        prefix = b""
+        for batch in _batches(self._parts, PIECE_BYTES):
+            yield prefix + self._separator.join(batch)
+            prefix = self._separator
         yield self._end
+
+
+def _batches(parts: Sequence[bytes], size: int) -> Iterator[Sequence[bytes]]:
+    """Split the parts into runs of up to ``size`` bytes. A larger part is a run of its own."""
+    offsets = list(accumulate(map(len, parts), initial=0))
+    first = 0
+    while first < len(parts):
+        stop = max(bisect_right(offsets, offsets[first] + size) - 1, first + 1)
+        yield parts[first:stop]
+        first = stop
 
 
 def whole(body: "bytes | Pieces") -> bytes:

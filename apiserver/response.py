@@ -1,7 +1,5 @@
 """HTTP responses, complete or streamed, and helpers that build the common ones. Errors are ``Status`` objects."""
 
-import asyncio
-import zlib
 from collections.abc import AsyncIterator, Iterable
 from typing import Any
 
@@ -9,6 +7,8 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError, not_found
 from minik8s.apimachinery.resources import RESOURCES, lookup
+from minik8s.apiserver._compression import gzipped
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.negotiation import PROTOBUF_TYPE
 from minik8s.apiserver.pieces import Pieces, whole
 from minik8s.apiserver.request import Request
@@ -18,7 +18,6 @@ JSON = b"application/json"
 PROTOBUF = PROTOBUF_TYPE.encode()
 #: Responses of at least this size are gzipped, at the fastest level, if the client accepts it (upstream's threshold).
 GZIP_FROM = 128 * 1024
-_GZIP_WBITS = zlib.MAX_WBITS | 16
 _NO_CACHE = (b"cache-control", b"no-cache, private")
 Headers = Iterable[tuple[bytes, bytes]]
 _GROUPS = frozenset(r.group for r in RESOURCES) - {""}
@@ -65,7 +64,7 @@ class Response:
         if request.warnings:
             headers += map(_warning_header, _limit_warnings(request.warnings))
         if len(body) >= GZIP_FROM and "gzip" in map(str.strip, request.header(b"accept-encoding").split(",")):
-            body = await _gzip(body)
+            body = await sliced(gzipped, body)
             headers += [(b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
         headers.append((b"content-length", b"%d" % len(body)))
 
@@ -185,13 +184,3 @@ def _warning_header(text: str) -> tuple[bytes, bytes]:
     cleaned = "".join(c if c.isprintable() else " " for c in text)
     cleaned = cleaned.replace("\\", "\\\\").replace('"', '\\"')
     return b"warning", f'299 - "{cleaned}"'.encode()
-
-
-async def _gzip(body: bytes | Pieces) -> Pieces:
-    """Compress a body piece by piece, letting other requests run in between."""
-    compressor = zlib.compressobj(zlib.Z_BEST_SPEED, zlib.DEFLATED, _GZIP_WBITS)
-    parts = []
-    for piece in (body,) if isinstance(body, bytes) else body:
-        parts.append(compressor.compress(piece))
-        await asyncio.sleep(0)
-    return Pieces(b"", b"", parts, compressor.flush())

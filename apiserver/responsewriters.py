@@ -12,6 +12,7 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError, internal
 from minik8s.apiserver import _redaction
+from minik8s.apiserver._timeslice import ClientGone, sliced
 from minik8s.apiserver.metrics import Labels, Metrics, RequestTerminated
 from minik8s.apiserver.negotiation import PROTOBUF_TYPE, prefers_protobuf, prefers_yaml
 from minik8s.apiserver.pieces import PIECE_BYTES, whole
@@ -46,7 +47,7 @@ async def write_response(request: Request, response: Response | Stream, metrics:
             if PROTOBUF_TYPE in accept:
                 await _offer_protobuf(request, response)
             if response.content_type == JSON and prefers_yaml(accept):
-                response.to_yaml()
+                await sliced(response.to_yaml)
         seconds = time.perf_counter() - request.start_time
         if len(response.body) > PIECE_BYTES:
             # Sending is a good part of the work, but a slow reader must not hold seats for long.
@@ -67,10 +68,7 @@ async def _offer_protobuf(request: Request, response: Response) -> None:
     accept = request.header(b"accept")
     if response.status >= 400 and accept.count("as=") > accept.count(","):
         return  # no clause accepts a plain Status, so upstream falls back to JSON
-    if len(response.body) > PIECE_BYTES:
-        await asyncio.to_thread(_to_preferred_protobuf, response, accept)
-    else:
-        _to_preferred_protobuf(response, accept)
+    await sliced(_to_preferred_protobuf, response, accept)
 
 
 def _to_preferred_protobuf(response: Response, accept: str) -> None:
@@ -103,6 +101,9 @@ async def write_error(request: Request, error: Exception, metrics: Metrics) -> N
 
     Re-raises the error if a response has already begun, so that uvicorn closes the connection.
     """
+    if isinstance(error, ClientGone):
+        _record_disconnect(request, metrics)
+        return
     if request.responded:
         raise error
     if not isinstance(error, StatusError):
@@ -112,7 +113,20 @@ async def write_error(request: Request, error: Exception, metrics: Metrics) -> N
         metrics.terminations[str(error.code), *_labels(request)] += 1
     if request.info.plural in _redaction.CONFIDENTIAL:
         error = _redaction.redacted(error)
-    await write_response(request, error_response(error, request), metrics)
+    try:
+        await write_response(request, error_response(error, request), metrics)
+    except ClientGone:
+        _record_disconnect(request, metrics)
+
+
+def _record_disconnect(request: Request, metrics: Metrics) -> None:
+    """Count and audit a request whose client left before the response as a 504, as upstream does."""
+    if request.responded:
+        return
+    request.status = 504
+    if request.audit is not None:
+        request.audit.status = request.status
+    metrics.observe(_labels(request), request.status, time.perf_counter() - request.start_time)
 
 
 def _record_head(audit: AuditRecorder, response: Response | Stream) -> None:

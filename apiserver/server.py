@@ -13,11 +13,14 @@ import socket
 import ssl
 from collections.abc import Callable
 from email.utils import formatdate
+from functools import partial
 from typing import Any
 
 import uvicorn
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE
 
+from minik8s.apiserver._acceptor import Acceptor
+from minik8s.apiserver._timeslice import next_turn
 from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.user import User
 from minik8s.componentbase.net import connection
@@ -32,7 +35,8 @@ HEAD_CHECK_SECONDS = 8.0
 _GOODBYE_SECONDS = 0.25
 _GRACE_SECONDS = 5.0
 _LAST_WRITE_SECONDS = 0.05
-_PIECES_PER_YIELD = 8
+#: About as much of a response as one time slice can encrypt.
+_BYTES_PER_TURN = 2 << 20
 _NOT_READ = object()
 
 
@@ -76,9 +80,12 @@ class Protocol(connection.Protocol):
         else:
             cycle.response_started = True
             self.transport.write(b"".join(parts))
-            for number, piece in enumerate(body, 1):
-                if not number % _PIECES_PER_YIELD:
-                    await asyncio.sleep(0)  # a fast reader never makes this wait
+            written = 0
+            for piece in body:
+                if written >= _BYTES_PER_TURN:
+                    written = 0
+                    await next_turn()  # a fast reader never causes back-pressure
+                written += len(piece)
                 if self.flow.write_paused and not cycle.disconnected:
                     await self.flow.drain()
                 if cycle.disconnected or self.transport.is_closing():
@@ -157,6 +164,17 @@ class Protocol(connection.Protocol):
 class Server(connection.Server):
     """A uvicorn server that sets the Date header, drops slow clients and shuts down gracefully."""
 
+    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+        """Start to serve. TLS connections to the given sockets pass an ``Acceptor``."""
+        tls = self.config.ssl
+        if tls is None or sockets is None:
+            await super().startup(sockets)
+            return
+        await super().startup([])
+        protocol = partial(Protocol, config=self.config, server_state=self.server_state, app_state=self.lifespan.state)
+        acceptors: list[Any] = [Acceptor(listener, protocol, tls, self.config.backlog) for listener in sockets]
+        self.servers = acceptors
+
     async def main_loop(self) -> None:
         """Refresh the Date header and drop slow clients until stopped. Wakes once a second, where uvicorn wakes ten
         times.
@@ -222,7 +240,9 @@ def build(app: Any, cert_file: str, key_file: str, client_ca_file: str, proxy_ca
         timeout_keep_alive=_KEEP_ALIVE_SECONDS,
     )
     tls = connection.secure(config, cert_file, key_file, client_ca_file, proxy_ca_file)
-    if tls is not None and proxy_ca_file:
-        tls.num_tickets = 0  # a resumed session does not record which CA verified the client
+    if tls is not None:
+        # A resumed session does not record which CA verified the client. And client-go never uses its tickets, which
+        # take a third of a handshake.
+        tls.num_tickets = 0
         tls.options |= ssl.OP_NO_TICKET
     return Server(config)

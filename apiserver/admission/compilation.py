@@ -49,7 +49,7 @@ def compile_errors_of_conditions(
     conditions: Iterable[Object], path: str, scope: Scope | None = None
 ) -> Iterator[FieldError]:
     """Yield the CEL compile errors in a list of ``matchConditions``."""
-    scope = scope or Scope()
+    scope = scope or scope_of({})
     for index, condition in enumerate(conditions):
         yield from _compile_error(Expression(condition["expression"], scope, "bool"), f"{path}[{index}].expression")
 

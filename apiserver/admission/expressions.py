@@ -11,12 +11,15 @@ from minik8s.apimachinery.cel.library.authorization import Authorizer as Asked
 from minik8s.apimachinery.cel.schemas import Types
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
+from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.admission.webhooks.review import request
 from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.user import User
 
+#: Upstream's ``RuntimeCELCostBudgetMatchConditions``.
+_MATCH_CONDITIONS_LIMIT = 2_500_000
 _AUTHZ_TYPES = "kubernetes.authorization."
 
 
@@ -69,6 +72,7 @@ class Scope:
         visible = [types.register(_object(**dict.fromkeys(variables[:end], _ANY))) for end in range(len(variables) + 1)]
         self._variables = visible if variables else [""]
         self._types = types
+        self._programs: dict[tuple[str, int | None, bool, bool], Program] = {}
 
     def program(
         self, expression: str, *, before: int | None = None, authorizer: bool = True, makes: bool = False
@@ -79,6 +83,12 @@ class Scope:
         - ``authorizer``: whether the expression may use the ``authorizer`` variable.
         - ``makes``: whether the expression may construct objects, as a mutation does.
         """
+        key = (expression, before, authorizer, makes)
+        if key not in self._programs:
+            self._programs[key] = self._compile(*key)
+        return self._programs[key]
+
+    def _compile(self, expression: str, before: int | None, authorizer: bool, makes: bool) -> Program:
         declarations = dict(self._declarations)
         if variables := self._variables[-1 if before is None else before]:
             declarations["variables"] = variables
@@ -96,8 +106,14 @@ class Scope:
 
 def scope_of(spec: Object) -> Scope:
     """Return the CEL scope for the expressions of a policy's ``spec``."""
-    names = [variable["name"] for variable in spec.get("variables") or ()]
-    return Scope(names, params=spec.get("paramKind") is not None)
+    names = tuple(variable["name"] for variable in spec.get("variables") or ())
+    return _shared_scope(names, spec.get("paramKind") is not None)
+
+
+@expiring_cache(8)
+def _shared_scope(variables: tuple[str, ...], params: bool) -> Scope:
+    """Return a scope that is kept briefly, so that admission reuses what was compiled to validate the policy."""
+    return Scope(variables, params=params)
 
 
 def values_of(
@@ -146,7 +162,7 @@ class MatchConditions:
         """Return whether all conditions are true. A false condition outweighs errors in others; otherwise errors raise
         EvaluationError.
         """
-        budget = Budget()
+        budget = Budget(_MATCH_CONDITIONS_LIMIT)
         errors = list[str]()
         for expression in self._expressions:
             try:
@@ -194,9 +210,9 @@ class Expression:
             raise EvaluationError(f"compilation error: {self.error}")
         try:
             return self._program.evaluate(values, budget)
-        except OutOfBudget:
-            raise OutOfBudget(OUT_OF_BUDGET) from None
         except EvaluationError as error:
+            if budget.left < 0:  # an expression that exceeds only its own limit fails like any other
+                raise OutOfBudget(OUT_OF_BUDGET) from None
             raise EvaluationError(f"expression '{self.text}' resulted in error: {error}") from None
 
 

@@ -4,11 +4,13 @@ As upstream, members of ``system:masters`` are always allowed, so that they can 
 """
 
 from collections.abc import Callable, Hashable, Iterator
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.authorization import action as actions
 from minik8s.apiserver.authorization.action import DENIED, Action, Decision, forbidden, request_key
 from minik8s.apiserver.authorization.node import NodeAuthorizer, PodGraph, References, node_name, references
@@ -39,6 +41,10 @@ def is_public(request: Request) -> bool:
     return request.info.path in _PUBLIC_PATHS and request.info.verb == "get"
 
 
+#: The resolution that the current task is in. Several may be suspended between time slices.
+_resolving: ContextVar["_Resolution | None"] = ContextVar("authorization resolution", default=None)
+
+
 class Authorizer:
     """Decides whether a user may perform an action, by trying each mode of ``--authorization-mode``.
 
@@ -59,7 +65,6 @@ class Authorizer:
             raise ValueError("--authorization-mode: Webhook must come last")
         self.modes = modes
         self._webhook = webhook
-        self._resolving: _Resolution | None = None
         self.rbac = Rbac()
         self.pods = PodGraph()
         self._cacher = cacher
@@ -106,26 +111,26 @@ class Authorizer:
             raise forbidden(user, action, self.decide(user, action)[1])
 
     async def resolve(self, function: Callable[[], T]) -> T:
-        """Run synchronous code that calls ``allows`` or ``decide``, such as CEL, with the webhook's decisions.
+        """Run code that calls ``allows`` or ``decide``, such as CEL, in time slices and with the webhook's decisions.
 
         If the code needs a decision that is not cached, its outcome is discarded and it is run again once the webhook
         has answered. It must therefore have no side effects.
         """
         if self._webhook is None:
-            return function()
+            return await sliced(function)
         resolution = _Resolution()
         while True:
-            self._resolving = resolution
+            token = _resolving.set(resolution)
             resolution.missing = None
             try:
-                result = function()
+                result = await sliced(function)
                 if resolution.missing is None:
                     return result
             except Exception:
                 if resolution.missing is None:
                     raise
             finally:
-                self._resolving = None
+                _resolving.reset(token)
             user, action = resolution.missing
             resolution.decisions[request_key(user, action)] = await self._webhook.authorize(user, action)
 
@@ -169,7 +174,7 @@ class Authorizer:
     def _webhook_decision(self, user: User, action: Action) -> Decision:
         if self._webhook is None:
             return DENIED
-        resolution = self._resolving
+        resolution = _resolving.get()
         if resolution is None:
             return self._webhook.decide(user, action)
         decision = resolution.decisions.get(request_key(user, action)) or self._webhook.cached(user, action)

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver._timeslice import next_turn
 from minik8s.apiserver.cacher.entry import Change
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.storage.store import Store
@@ -80,7 +81,7 @@ class Backfill:
                         changes_by_cache[owner].append(_change(owner, key, event))
                 if batch.events and batch.revision >= until:
                     break
-                await asyncio.sleep(0)
+                await next_turn()
         for cache, changes in changes_by_cache.items():
             if cache.history.extensible and cache.history.start == starts[cache]:
                 cache.history.prepend(changes, since)

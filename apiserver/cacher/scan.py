@@ -3,17 +3,18 @@
 Upstream: ``Cacher.GetList``.
 """
 
-import asyncio
 from typing import NamedTuple
 
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher.entry import Entry
 from minik8s.apiserver.cacher.index import LABELS, Index, Term
 from minik8s.apiserver.cacher.resource_cache import ResourceCache, index_values
 from minik8s.apiserver.cacher.sortedkeys import scope_range
 from minik8s.apiserver.cacher.watcher import Matches
+from minik8s.componentbase.preemption import checkpoint, checkpointed
 from minik8s.componentbase.world import current_world
 
-#: How many objects are read between yields to the event loop, with and without decoding.
+#: How many objects are read from the snapshot at once, with and without decoding.
 _DECODED_SLICE = 250
 _PLAIN_SLICE = 5000
 #: A scope with fewer objects than this is scanned without an index.
@@ -43,6 +44,10 @@ async def scan(cache: ResourceCache, revision: int, query: Query, start: str, li
 
     Return None if the cache's history no longer reaches that revision.
     """
+    return await sliced(_scan, cache, revision, query, start, limit)
+
+
+def _scan(cache: ResourceCache, revision: int, query: Query, start: str, limit: int) -> CachedPage | None:
     first, stop = scope_range(query.scope)
     start = max(start, first)
     matches = query.matches
@@ -59,14 +64,14 @@ async def scan(cache: ResourceCache, revision: int, query: Query, start: str, li
             default=contents.keys,
         )
         entries, start = snapshot.read(contents.entries, keys, start, stop, slice_size)
-        selected += entries if matches is None else [e for e in entries if matches(cache.attributes(e))]
+        selected += entries if matches is None else [e for e in checkpointed(entries) if matches(cache.attributes(e))]
         if limit and len(selected) > limit:
             cache.keep_snapshot(snapshot)
             rest_count = None if matches else snapshot.count(contents.entries, contents.keys, selected[limit].key, stop)
             return CachedPage(selected[:limit], True, rest_count)
         if not start:
             return CachedPage(selected, False, None)
-        await asyncio.sleep(0)
+        checkpoint()
     return None
 
 
@@ -83,10 +88,10 @@ async def ensure_indexes(cache: ResourceCache, query: Query) -> None:
         is_stable = name == LABELS or cache.resource.definition is None
         has_index = name in cache.contents.indexes or cache.contents.index(name, value) is not None
         if is_stable and not has_index:
-            await _build_index(cache, name)
+            await sliced(_build_index, cache, name)
 
 
-async def _build_index(cache: ResourceCache, name: str) -> None:
+def _build_index(cache: ResourceCache, name: str) -> None:
     def values(entry: Entry) -> list[str]:
         return index_values(name, entry.attributes(cache.codec, cache.fields, keep=False))
 
@@ -96,11 +101,11 @@ async def _build_index(cache: ResourceCache, name: str) -> None:
     contents.indexes[name] = index
     try:
         while keys := contents.keys.take(start, "", _DECODED_SLICE):
-            for key in keys:
-                index.update(key, contents.entries[key], None)
+            for key in checkpointed(keys):
+                if entry := contents.entries.get(key):
+                    index.update(key, entry, None)
             index.used_at = current_world().monotonic()
             start = keys[-1] + "\0"
-            await asyncio.sleep(0)
         index.complete = True
     finally:
         if not index.complete:

@@ -9,8 +9,12 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import DecodeError
+from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.extensions.version import Version, read_metadata
 from minik8s.apiserver.storage import Codec
+from minik8s.componentbase.preemption import checkpoint
+
+_LARGE_VALUE = 128 * 1024
 
 
 class CustomCodec(Codec):
@@ -32,7 +36,11 @@ class CustomCodec(Codec):
         self._versions = versions
 
     def body(self, value: bytes, revision: int) -> bytes:
-        return super().body(self.encode(self._read(orjson.loads(value))), revision)
+        normalize = _normalized if len(value) < _LARGE_VALUE else _normalized_once
+        return super().body(normalize(self, value), revision)
+
+    def _encode_for_write(self, obj: Object) -> bytes:
+        return _prepared(self, self.encode(obj))
 
     def decode(self, value: bytes, revision: int) -> Object:
         obj = self._read(orjson.loads(value))
@@ -69,6 +77,25 @@ class CustomCodec(Codec):
         return {"kind": kind, "apiVersion": self.api_version, "metadata": metadata, **obj}
 
 
+def _normalized(codec: CustomCodec, value: bytes) -> bytes:
+    """Return a stored value pruned and defaulted by the current schema."""
+    return codec.encode(codec._read(orjson.loads(value)))
+
+
+_normalized_once = expiring_cache(4)(_normalized)
+
+
+def _prepared(codec: CustomCodec, value: bytes) -> bytes:
+    """Return a value to store, having normalized it if it is large.
+
+    The writer can do that in time slices. The watch cache cannot, because every consistent read waits for it.
+    """
+    if len(value) >= _LARGE_VALUE:
+        checkpoint()
+        _normalized_once(codec, value)
+    return value
+
+
 class ServedCodec(Codec):
     """The codec of a served version that objects may not be stored in, for CRDs without a conversion webhook."""
 
@@ -89,6 +116,9 @@ class ServedCodec(Codec):
         if self.differs:
             return self._stored._encode_from(obj, self.api_version)
         return self._stored.encode(obj)
+
+    def _encode_for_write(self, obj: Object) -> bytes:
+        return _prepared(self._stored, self.encode(obj))
 
     def body(self, value: bytes, revision: int) -> bytes:
         return self._stored.body(value, revision)

@@ -12,6 +12,7 @@ from typing import Any, Protocol
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.admission import Chain
 from minik8s.apiserver.cacher import Change, ResourceCache
 from minik8s.apiserver.context import Context
@@ -93,7 +94,7 @@ class CRDController:
             return
         if self._reconciled.get(name) == entry.revision:
             return
-        crd = self._definitions.decode_entry(entry)
+        crd = await sliced(self._definitions.decode_entry, entry)
         if meta.is_deleting(crd):
             if meta.has_finalizer(crd, CLEANUP_FINALIZER) and name not in self._finalizing:
                 task = asyncio.create_task(self._finalize(name), name=f"end of {name}")
@@ -143,7 +144,8 @@ class CRDController:
         endpoint = self._definitions
 
         async def modify(current: Object) -> Object:
-            return endpoint.with_managed_fields(current, change(copy_of(current)), MANAGER, "status")
+            changed = change(await sliced(copy_of, current))
+            return await sliced(endpoint.with_managed_fields, current, changed, MANAGER, "status")
 
         try:
             written = await commit.update(endpoint, name, name, modify)

@@ -9,12 +9,14 @@ that reads an established CRD from this server can use the kind here. Upstream: 
 import asyncio
 import logging
 from collections.abc import Callable
+from functools import partial
 from typing import Any, cast
 
 from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Cacher, Change, ResourceCache, additions
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
@@ -24,14 +26,13 @@ from minik8s.apiserver.extensions.conversion.converted import Convert, Converted
 from minik8s.apiserver.extensions.create_gate import CreateGate
 from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
+from minik8s.apiserver.storage.codec import Codec
 from minik8s.apiserver.storage.store import Store
 
 log = logging.getLogger(__name__)
 #: Upstream's order, which ``kubectl api-resources -o wide`` shows.
 _VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
 _RETRY_SECONDS = 0.5
-#: How many objects are re-read before yielding to the event loop.
-_SLICE = 100
 
 
 class Kind:
@@ -267,9 +268,13 @@ class CustomKinds:
         assert isinstance(stored, CustomCodec), "the cache of a custom kind"
         differs = served.kind._mixed or version.name in served.kind.differing
         if version is served.kind.storage and not differs:
-            return Endpoint(row, strategy, cacher, store)
-        codec = ServedCodec(row, stored, version, differs=differs)
-        return Endpoint(row, strategy, cacher, store, _IdentityConverter() if differs else None, codec)
+            endpoint = Endpoint(row, strategy, cacher, store)
+        else:
+            codec = ServedCodec(row, stored, version, differs=differs)
+            endpoint = Endpoint(row, strategy, cacher, store, _IdentityConverter() if differs else None, codec)
+        read_back = partial(_round_trip, endpoint.codec) if differs else partial(_defaulted, strategy)
+        endpoint.read_back = lambda obj: sliced(read_back, obj)
+        return endpoint
 
     def _converting_endpoint(
         self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo, raw: RawCodec
@@ -302,6 +307,17 @@ class CustomKinds:
             del self._context.endpoints[row]
         self._context.cacher.drop(served.cache)
         self._context.metrics.forget(served.cache.resource.group, served.cache.resource.plural)
+
+
+def _defaulted(strategy: CustomStrategy, obj: Object) -> Object:
+    """Return a written object as a read gives it: with defaults for what the write has reset, such as the status."""
+    strategy.default(obj)
+    return obj
+
+
+def _round_trip(codec: Codec, obj: Object) -> Object:
+    """Return a written object as a read gives it: pruned and defaulted by the storage version's schema too."""
+    return {**codec.decode(codec.encode(obj), 0), "metadata": obj["metadata"]}
 
 
 def _conversion_mode_changed(new: Kind, old: Kind) -> bool:
@@ -364,12 +380,11 @@ async def _reread(cacher: Cacher, cache: ResourceCache, codec: CustomCodec) -> N
             log.warning("cannot apply the new schema of %s yet: %s", cache.resource.group_resource, error.message)
             await asyncio.sleep(_RETRY_SECONDS)
             continue
-        for i, item in enumerate(items, 1):
+        for item in items:
+            body = await sliced(codec.body, item.value, item.revision)
             if cache.codec is not codec:
                 return  # the CRD has changed again
             entry = cache.get(item.key.removeprefix(cache.prefix))
             if entry is not None and entry.revision == item.revision:  # any other revision passes the new codec
-                entry.reread(codec.body(item.value, item.revision))
-            if not i % _SLICE:
-                await asyncio.sleep(0)
+                entry.reread(body)
         return

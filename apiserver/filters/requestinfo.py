@@ -3,6 +3,7 @@
 from starlette.types import ASGIApp
 
 from minik8s.apiserver._timeout import requested_timeout
+from minik8s.apiserver._timeslice import Account
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.responsewriters import write_error
@@ -28,6 +29,8 @@ class RequestInfoFilter:
         if not info.is_long_running:
             request.inflight = "readOnly" if request.method in ("GET", "HEAD") else "mutating"
             self._metrics.inflight[request.inflight] += 1
+        account = Account()
+        account.open(request)
         try:
             if not info.is_resource and not info.is_long_running:
                 requested_timeout(request)  # a resource's route checks it, and applies it
@@ -35,6 +38,7 @@ class RequestInfoFilter:
         except Exception as error:
             await write_error(request, error, self._metrics)
         finally:
+            account.close()
             if request.inflight:
                 self._metrics.inflight[request.inflight] -= 1
             request.release_seats()

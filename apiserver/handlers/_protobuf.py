@@ -1,21 +1,20 @@
 """Serializes cached objects, lists and watch events as protobuf: the counterpart of ``apiserver.forms``."""
 
-import asyncio
 import logging
 from collections.abc import Sequence
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.forms import bookmark_metadata
 from minik8s.apiserver.negotiation import Form
 from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.protobuf.decode import message_name
 from minik8s.apiserver.protobuf.encode import encode_body, encode_event, encode_item, envelope, list_head
+from minik8s.componentbase.preemption import checkpointed
 
 log = logging.getLogger(__name__)
-#: How many objects of a list are encoded before yielding to the event loop.
-_SLICE = 100
 
 
 class ProtobufForm:
@@ -55,11 +54,7 @@ class ProtobufForm:
         return self._envelope + item
 
     async def list(self, bodies: Sequence[bytes], metadata: Object) -> Pieces:
-        items: list[bytes] = []
-        for first in range(0, len(bodies), _SLICE):
-            if first:
-                await asyncio.sleep(0)
-            items += [self._encodings.get(body, self._encode) for body in bodies[first : first + _SLICE]]
+        items = await sliced(lambda: [self._encodings.get(body, self._encode) for body in checkpointed(bodies)])
         start = envelope(self._api_version, self._kind + "List") + list_head(metadata, sum(map(len, items)))
         return Pieces(start, b"", items, b"")
 

@@ -10,6 +10,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_json, parse_yaml
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
@@ -49,7 +50,7 @@ async def apply(
 
     async def modify(current: Object) -> Object:
         del request.warnings[warning_count:]  # from an attempt that lost a race
-        new = _merge(request, endpoint, current, config, options)
+        new = await sliced(_merge, request, endpoint, current, config, options)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options, owned=True)
 
     for attempt in range(_ATTEMPTS):
@@ -57,12 +58,12 @@ async def apply(
             updated = await commit.update(
                 endpoint, key, info.name, modify, dry_run=options.dry_run, lease=lease, shed=False
             )
-            return object_response(request, endpoint, updated)
+            return await sliced(object_response, request, endpoint, updated)
         except StatusError as error:
             if error.code != 404 or check_create is None:
                 raise
 
-        new = _merge(request, endpoint, None, config, options)
+        new = await sliced(_merge, request, endpoint, None, config, options)
         if uid := new["metadata"].get("uid"):
             why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
             raise errors.conflict(endpoint.resource, info.name, why)
@@ -73,7 +74,7 @@ async def apply(
 
         try:
             created = await create_object(request, endpoint, chain, new, options, lease=lease, applied=True)
-            return object_response(request, endpoint, created, 201)
+            return await sliced(object_response, request, endpoint, created, 201)
         except StatusError as error:
             if error.reason != "AlreadyExists" or attempt + 1 == _ATTEMPTS:
                 raise
@@ -84,7 +85,7 @@ async def read_configuration(request: Request, options: Options) -> Object:
     """Parse the body without applying a schema. Duplicate keys are handled as ``fieldValidation`` says."""
     body = await request.body()
     try:
-        config, duplicates = _parse(body)
+        config, duplicates = await sliced(_parse, body)
     except DecodeError as error:
         raise errors.bad_request(f"error decoding YAML: {error}") from None
     if not isinstance(config, dict):

@@ -12,6 +12,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import equal_ignoring_timestamps
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.storage.store import ExtraKeys, KeyExists, RevisionConflict, is_too_large
 
@@ -51,11 +52,15 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
 
 async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, extra_keys: ExtraKeys | None) -> int:
     try:
-        return await endpoint.store.create(key, endpoint.encode(obj), lease=lease, also=extra_keys)
+        return await endpoint.store.create(key, await _encoded(endpoint, obj), lease=lease, also=extra_keys)
     except StatusError as error:
         if not _drop_managed_fields(obj, error):
             raise
-    return await endpoint.store.create(key, endpoint.encode(obj), lease=lease, also=extra_keys)
+    return await endpoint.store.create(key, await _encoded(endpoint, obj), lease=lease, also=extra_keys)
+
+
+def _encoded(endpoint: Endpoint, obj: Object) -> Awaitable[bytes]:
+    return sliced(endpoint.codec._encode_for_write, obj)
 
 
 def _drop_managed_fields(obj: Object, error: StatusError) -> bool:
@@ -83,7 +88,7 @@ async def update(
     """
     entry = None if dry_run else endpoint.cache.get(key)  # no swap would show a dry run that the cache is stale
     if entry is not None:
-        current = endpoint.decode_entry(entry)
+        current = await sliced(endpoint.decode_entry, entry)
         revision = entry.revision
     else:
         current, revision = await _read_existing(endpoint, key, name)
@@ -113,7 +118,7 @@ async def update(
             if conflict.current is None:
                 raise endpoint.not_found(name) from None
             revision = conflict.current.revision
-            current = endpoint.decode_value(conflict.current.value, revision)
+            current = await sliced(endpoint.decode_value, conflict.current.value, revision)
             is_from_store = True
         except KeyExists:
             continue
@@ -146,11 +151,11 @@ async def _write(
     storage_key = endpoint.storage_key(key)
     replace = partial(endpoint.store.replace, storage_key, revision=revision, lease=lease, also=extra_keys)
     try:
-        new_revision = await replace(endpoint.encode(new))
+        new_revision = await replace(await _encoded(endpoint, new))
     except StatusError as error:
         if not shed or not _drop_managed_fields(new, error):
             raise
-        new_revision = await replace(endpoint.encode(new))
+        new_revision = await replace(await _encoded(endpoint, new))
     new["metadata"]["resourceVersion"] = str(new_revision)
     return await _as_stored(endpoint, new)
 

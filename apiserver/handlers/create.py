@@ -6,6 +6,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver._gojson import escape_like_go
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
@@ -29,7 +30,7 @@ async def create(request: Request, endpoint: Endpoint, chain: Chain, lease: int 
     options = decode.options(request)
     obj = endpoint.to_stored(await decode.read(request, endpoint.resource, options.validation))
     created = await create_object(request, endpoint, chain, obj, options, lease=lease)
-    return object_response(request, endpoint, created, 201)
+    return await sliced(object_response, request, endpoint, created, 201)
 
 
 async def create_object(
@@ -55,10 +56,10 @@ async def create_object(
     for field in _SYSTEM_FIELDS:
         metadata.pop(field, None)
     name_is_generated = bool(metadata.get("generateName")) and not metadata.get("name")
-    strategy.default(obj)
+    await sliced(strategy.default, obj)
     dedup_owner_references(request, obj)
     if not applied:
-        obj = endpoint.with_managed_fields(None, obj, options.manager)
+        obj = await sliced(endpoint.with_managed_fields, None, obj, options.manager)
         metadata = obj["metadata"]
     attributes = Attributes(
         "CREATE", endpoint.resource, obj, None, request.user,
@@ -71,7 +72,7 @@ async def create_object(
     for attempt in range(_NAME_ATTEMPTS):
         if name_is_generated and attempt:
             metadata.pop("name", None)
-        strategy.before_create(obj)
+        await sliced(strategy.before_create, obj)
         await chain.validate(attributes)
         if has_resource_version and not options.dry_run:  # upstream's storage layer checks this, after admission
             raise errors.bad_request("resourceVersion should not be set on objects to be created")

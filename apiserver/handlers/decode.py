@@ -8,6 +8,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Decoded, decode_object, read_object, strict_error
 from minik8s.apimachinery.stringcache import string_cache
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.queryoptions import WriteOptions
 from minik8s.apiserver.request import Request
 
@@ -29,9 +30,9 @@ async def read(request: Request, resource: Resource, validation: str, *, kind: K
         raise errors.unsupported_media_type(WRITABLE)
     body = await request.body()
     if media == PROTOBUF:
-        decoded = decode_object(from_protobuf(body), resource, kind=kind)
+        decoded = await sliced(lambda: decode_object(from_protobuf(body), resource, kind=kind))
     else:
-        decoded = read_object(body, resource, yaml=media == YAML, kind=kind)
+        decoded = await sliced(read_object, body, resource, yaml=media == YAML, kind=kind)
     apply_field_validation(request, decoded, resource, validation)
     return decoded.obj
 

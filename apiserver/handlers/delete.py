@@ -13,17 +13,20 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json, parse_yaml
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response
-from minik8s.apiserver.handlers.read import body_response, listing
+from minik8s.apiserver.handlers.listbody import encode_list
+from minik8s.apiserver.handlers.read import listing
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.queryoptions import DeleteOptions
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, json_response
+from minik8s.apiserver.response import Response, json_response, wants_pretty
 from minik8s.apiserver.selection import select
 from minik8s.apiserver.storage.store import RevisionConflict
+from minik8s.componentbase.preemption import checkpointed
 from minik8s.componentbase.world import current_world
 
 #: Kinds whose DELETE returns the deleted object; the others return a Status.
@@ -72,7 +75,7 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
     if removed and endpoint.resource.group_resource not in _RETURNS_OBJECT:
         return json_response(success(endpoint, obj), request)
     asked_to_wait = options.get("orphanDependents") is False  # as upstream, a Foreground deletion gets 200
-    return object_response(request, endpoint, obj, 202 if not removed and asked_to_wait else 200)
+    return await sliced(object_response, request, endpoint, obj, 202 if not removed and asked_to_wait else 200)
 
 
 async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) -> Response:
@@ -83,7 +86,7 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)
     selected = await listing(request, endpoint, select(request, endpoint.strategy))
-    objects = [endpoint.codec.decode_body(body) for body in selected.bodies]
+    targets = await sliced(_metadata_of, endpoint, selected.bodies)
     semaphore = asyncio.Semaphore(_WORKERS)
 
     async def delete_one(metadata: Object) -> None:
@@ -97,11 +100,15 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
                 if error.code != 404:
                     raise
 
-    results = await asyncio.gather(*(delete_one(obj["metadata"]) for obj in objects), return_exceptions=True)
+    results = await asyncio.gather(*map(delete_one, targets), return_exceptions=True)
     for result in results:
         if isinstance(result, BaseException):
             raise result
-    return body_response(request, endpoint.plain.list(selected.bodies, selected.metadata))
+    return Response(await encode_list(endpoint.plain, selected.bodies, selected.metadata, pretty=wants_pretty(request)))
+
+
+def _metadata_of(endpoint: Endpoint, bodies: list[bytes]) -> list[Object]:
+    return [endpoint.codec.decode_body(body)["metadata"] for body in checkpointed(bodies)]
 
 
 def _warn_of_orphans(request: Request, endpoint: Endpoint, options: Object) -> None:
@@ -118,7 +125,7 @@ async def read_options(request: Request) -> Object:
         media = decode.media_type(request) or decode.JSON
         if media not in decode.WRITABLE:
             raise errors.unsupported_media_type(decode.WRITABLE)
-        options = _parse_options(raw, media)
+        options = await sliced(_parse_options, raw, media)
     else:
         options = DeleteOptions.from_request(request).model_dump(by_alias=True, exclude_defaults=True)
     check_options(options)
@@ -189,7 +196,7 @@ async def delete_object(
     entry = endpoint.cache.get(key)
     stored: tuple[Object, int] | None
     if entry is not None:
-        stored = endpoint.decode_entry(entry), entry.revision
+        stored = await sliced(endpoint.decode_entry, entry), entry.revision
     else:
         stored = await endpoint.read_from_store(key)
 
@@ -275,7 +282,7 @@ async def _plan_deletion(
     )  # fmt: skip
     await chain.admit(attributes)
     await chain.validate(attributes)
-    new = copy_of(current)
+    new = await sliced(copy_of, current)
     endpoint.strategy.before_delete(new)
     if endpoint.resource.storage_prefix == "namespaces":
         if not metadata.get("deletionTimestamp"):

@@ -1,15 +1,17 @@
 """Encodes a list response in slices, so that a large one does not block the event loop."""
 
-import asyncio
 from collections.abc import Sequence
 
 import orjson
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.forms import AnyForm, PlainForm
-from minik8s.apiserver.pieces import Pieces, whole
+from minik8s.apiserver.pieces import Pieces, _batches, whole
+from minik8s.componentbase.preemption import checkpointed
 
-_SLICE = 100
+#: The objects that are decoded and encoded between two checkpoints take about this many bytes.
+_BATCH_BYTES = 64 * 1024
 
 
 def indented(data: bytes | Pieces) -> bytes:
@@ -23,13 +25,14 @@ async def encode_list(form: AnyForm, bodies: Sequence[bytes], metadata: Object, 
     def encode(batch: Sequence[bytes]) -> bytes | Pieces:
         return indented(form.list(batch, metadata)) if pretty else form.list(batch, metadata)
 
-    if len(bodies) <= _SLICE or (isinstance(form, PlainForm) and form.converter is None and not pretty):
+    is_verbatim = isinstance(form, PlainForm) and form.converter is None and not pretty
+    if is_verbatim or sum(map(len, bodies)) <= _BATCH_BYTES:
         return encode(bodies)
-    # In every form the array of objects comes last, so each slice's document differs only between its brackets.
+    # In every form the array of objects comes last, so each batch's document differs only between its brackets.
     start = whole(encode(())).rpartition(b"]")[0]
     end = b"\n  ]\n}\n" if pretty else b"]}\n"
-    parts = []
-    for first in range(0, len(bodies), _SLICE):
-        parts.append(whole(encode(bodies[first : first + _SLICE]))[len(start) : -len(end)])
-        await asyncio.sleep(0)
-    return Pieces(start, b",", parts, end)
+
+    def parts() -> list[bytes]:
+        return [whole(encode(batch))[len(start) : -len(end)] for batch in checkpointed(_batches(bodies, _BATCH_BYTES))]
+
+    return Pieces(start, b",", await sliced(parts), end)

@@ -18,6 +18,7 @@ from minik8s.apimachinery.schema import (
     parse_json,
     schema_for,
 )
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
@@ -60,13 +61,14 @@ async def patch_object(
 
     async def modify(current: Object) -> Object:
         del request.warnings[warning_count:]  # from an attempt that lost a race
-        new = endpoint.to_stored(parsed_patch.patched(request, endpoint.to_served(current), endpoint.resource))
+        patched = await sliced(parsed_patch.patched, request, endpoint.to_served(current), endpoint.resource)
+        new = endpoint.to_stored(patched)
         set_namespace(new, endpoint, info.namespace)
         check_name(new, info.name)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options)
 
     updated = await commit.update(endpoint, key, info.name, modify, dry_run=options.dry_run, lease=lease)
-    return object_response(request, endpoint, updated)
+    return await sliced(object_response, request, endpoint, updated)
 
 
 def applies(request: Request, resource: Resource) -> bool:
@@ -155,7 +157,7 @@ async def read_patch(request: Request, schema: Schema, options: Options) -> Patc
     media = decode.media_type(request)
     error_prefix = "" if media == patch.STRATEGIC_MERGE_PATCH else "error decoding patch: "
     try:
-        document, duplicates = parse_json(await request.body())
+        document, duplicates = await sliced(parse_json, await request.body())
     except JSONParseError as error:
         raise errors.bad_request(error_prefix + error.detail) from None
     if media != patch.JSON_PATCH and not isinstance(document, dict):

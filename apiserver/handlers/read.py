@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Entry
 from minik8s.apiserver.cacher.cacher import too_large_resource_version
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
@@ -55,7 +56,7 @@ async def get(request: Request, endpoint: Endpoint) -> Response:
         return body_response(request, json_form.object(entry.body))
     if request.audit is not None:
         request.audit.record_response(json_form.object(entry.body))
-    return Response(protobuf_form(endpoint, form).object(entry.body), content_type=PROTOBUF)
+    return Response(await sliced(protobuf_form(endpoint, form).object, entry.body), content_type=PROTOBUF)
 
 
 def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":
@@ -202,7 +203,7 @@ async def _from_store(endpoint: Endpoint, selection: Selection, revision: int, s
         revision = revision or page.revision
         for i, item in enumerate(page.items):
             key = item.key[len(endpoint.cache.prefix) :]
-            entry = Entry(key, endpoint.codec.body(item.value, item.revision), item.revision)
+            entry = Entry(key, await sliced(endpoint.codec.body, item.value, item.revision), item.revision)
             if scope and not scope.endswith("/") and key != scope:
                 continue
             if selection.matches is None or selection.matches(endpoint.cache.attributes(entry)):

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
@@ -71,8 +72,8 @@ async def update(
         if check := check_create(request):
             await check
         created = await create_object(request, endpoint, chain, new, options, lease=lease)
-        return object_response(request, endpoint, created, 201)
-    return object_response(request, endpoint, updated)
+        return await sliced(object_response, request, endpoint, created, 201)
+    return await sliced(object_response, request, endpoint, updated)
 
 
 async def admitted_update(
@@ -94,9 +95,9 @@ async def admitted_update(
     strategy = endpoint.strategy
     info = request.info
     _check_version(endpoint, new, current)
-    strategy.default(new)
+    await sliced(strategy.default, new)
     if not owned:
-        new = endpoint.with_managed_fields(current, new, options.manager, info.subresource)
+        new = await sliced(endpoint.with_managed_fields, current, new, options.manager, info.subresource)
     attributes = Attributes(
         "UPDATE", endpoint.resource, new, current, request.user,
         namespace=info.namespace, name=info.name, subresource=info.subresource, dry_run=options.dry_run,
@@ -105,7 +106,7 @@ async def admitted_update(
     )  # fmt: skip
     await chain.admit(attributes)
     dedup_owner_references(request, new, admitted=True)
-    (prepare or strategy.before_update)(new, current)
+    await sliced(prepare or strategy.before_update, new, current)
     await chain.validate(attributes)
     if info.subresource in ("", "scale"):
         request.warnings += strategy.warnings(new, current)

@@ -21,6 +21,7 @@ from minik8s.apimachinery.meta import Object, utc_text
 from minik8s.apimachinery.protowire import packed, varint
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema.depth import MAX_DEPTH, MAX_OBJECTS, TOO_DEEP, TOO_MANY, too_deep, too_many
+from minik8s.componentbase.preemption import checkpoint
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
@@ -210,6 +211,7 @@ def _decode_message(fields: _Fields, data: Any) -> Object:
 
 def _add_occurrence(obj: Object, name: str, label: str, read: _Read, value: Any) -> None:
     """Add one occurrence of a field that is a list, a map or an embedded struct."""
+    checkpoint()
     if label == "inline":
         obj.update(read(value))
     elif label == "map":

@@ -27,6 +27,7 @@ from minik8s.apiserver.protobuf.decode import (
     message_name,
 )
 from minik8s.componentbase.flags import duration
+from minik8s.componentbase.preemption import checkpoint
 from minik8s.etcd_raft.varint import encode_varint
 
 #: Encodes a value, without its field's tag and length.
@@ -178,6 +179,7 @@ def _repeated_writer(number: int, kind: str) -> Write:
     def write(items: list[Any]) -> bytes:
         parts: list[bytes] = []
         for item in items:
+            checkpoint()
             data = encode(item)
             parts += (heads[len(data)], data)
         return b"".join(parts)
@@ -192,6 +194,7 @@ def _map_writer(number: int, kind: str) -> Write:
     def write(items: Object) -> bytes:
         parts: list[bytes] = []
         for name, item in items.items():
+            checkpoint()
             key = name.encode()
             value = b"" if item is None else encode(item)  # the zero time is null
             entry = b"".join((_FIRST_FIELD[len(key)], key, _SECOND_FIELD[len(value)], value))

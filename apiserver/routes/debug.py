@@ -3,6 +3,7 @@
 from fastapi import APIRouter, Request, Response
 from fastapi.responses import PlainTextResponse
 
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.flowcontrol.metrics import PAGES
 from minik8s.apiserver.response import page_not_found
@@ -18,7 +19,7 @@ def router(context: Context) -> APIRouter:
 
     @routes.get("/metrics")
     async def get_metrics() -> Response:
-        return PlainTextResponse(context.metrics.render(), media_type=MEDIA_TYPE)
+        return PlainTextResponse(await sliced(context.metrics.render), media_type=MEDIA_TYPE)
 
     @routes.get("/metrics/slis")
     async def get_sli_metrics() -> Response:

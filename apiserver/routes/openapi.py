@@ -2,14 +2,18 @@
 
 import functools
 import gzip
+import io
 from typing import TYPE_CHECKING
 
 from fastapi import APIRouter, Request, Response
 
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery.documents import etag
+from minik8s.apiserver.pieces import PIECE_BYTES
 from minik8s.apiserver.response import page_not_found
 from minik8s.apiserver.routes.base import FilteredRoute, ResponseAdapter, json_document
+from minik8s.componentbase.preemption import checkpointed
 
 if TYPE_CHECKING:
     from minik8s.apiserver.openapi.rendered import DocumentCache
@@ -43,7 +47,7 @@ def router(context: Context) -> APIRouter:
         headers = {"vary": "Accept"}
         if "hash" in request.query_params:
             headers["cache-control"] = "public, immutable"  # the URL changes with the content
-        return _compressed(request, await rendered().get(group_version), headers)
+        return await sliced(_compressed, request, await rendered().get(group_version), headers)
 
     @routes.get("/openapi/v2")
     async def get_v2(request: Request) -> Response:
@@ -58,7 +62,7 @@ def router(context: Context) -> APIRouter:
         else:
             body = await rendered().get(V2_PROTOBUF if protobuf else V2)
         media_type = "application/octet-stream" if protobuf else "application/json"
-        return _compressed(request, body, {"vary": "Accept"}, media_type)
+        return await sliced(_compressed, request, body, {"vary": "Accept"}, media_type)
 
     return routes
 
@@ -74,5 +78,6 @@ def _compressed(
     if "gzip" in request.headers.get("accept-encoding", ""):
         headers["content-encoding"] = "gzip"
     else:
-        body = gzip.decompress(body)
+        with gzip.open(io.BytesIO(body)) as file:
+            body = b"".join(checkpointed(iter(lambda: file.read(PIECE_BYTES), b"")))
     return Response(body, media_type=media_type, headers=headers)

@@ -17,6 +17,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import decode, schema_of_kind
 from minik8s.apiserver._gojson import KINDS_WITH_RAW_FIELDS, escape_like_go
+from minik8s.componentbase.preemption import uninterrupted
 
 _METADATA = b'"metadata":{'
 #: Templates had this before v1.34. Such objects are decoded like requests; otherwise every update would seem to change
@@ -44,6 +45,10 @@ class Codec:
             del metadata["resourceVersion"]
         leading = {"kind": self.kind, "apiVersion": self.api_version, "metadata": metadata}
         return orjson.dumps({**leading, **obj, **leading})  # a key keeps its first place and its last value
+
+    def _encode_for_write(self, obj: Object) -> bytes:
+        """Encode an object that is about to be stored, and prepare whatever ``body`` will need for it."""
+        return self.encode(obj)
 
     def body(self, value: bytes, revision: int) -> bytes:
         """Convert a stored value to a response body: its JSON from ``"metadata"`` on, with ``revision`` inserted as the
@@ -74,4 +79,5 @@ class Codec:
             return obj
         group, _, version = self.api_version.rpartition("/")
         built_in = schema_of_kind(group, version, self.kind)
-        return obj if built_in is None else decode(built_in, obj)[0]
+        with uninterrupted():  # callers decode while they update indexes
+            return obj if built_in is None else decode(built_in, obj)[0]

@@ -1,12 +1,12 @@
 """Serves ``/apis/metrics.k8s.io/v1beta1`` like metrics-server: get and list, with selectors and Table output."""
 
-import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, Row, partial_metadata, table
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
 from minik8s.apiserver.context import Context
@@ -17,6 +17,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, not_allowed, not_found_response
 from minik8s.apiserver.selection import select
 from minik8s.apiserver.usage import metrics
+from minik8s.componentbase.preemption import checkpointed
 
 if TYPE_CHECKING:
     from minik8s.apiserver.usage.collector import Collector, Pair
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
 GROUP = "metrics.k8s.io"
 VERSION = "v1beta1"
 _T = TypeVar("_T")
-_SLICE_SIZE = 200
 _VERBS = ["get", "list"]
 _RESOURCES = {
     "kind": "APIResourceList",
@@ -116,11 +116,7 @@ def _not_found(kind: str, name: str) -> StatusError:
 
 async def _in_slices(items: Sequence[_T], convert: Callable[[_T], Object | None]) -> list[Object]:
     """Convert each item and drop the Nones, yielding to other requests between slices."""
-    converted: list[Object] = []
-    for first in range(0, len(items), _SLICE_SIZE):
-        converted += filter(None, map(convert, items[first : first + _SLICE_SIZE]))
-        await asyncio.sleep(0)
-    return converted
+    return await sliced(lambda: list(filter(None, map(convert, checkpointed(items)))))
 
 
 async def _selected(request: Request, endpoint: Endpoint, trim: Callable[[Object], Object]) -> list[Object]:

@@ -200,7 +200,8 @@ def _is_host(text: str) -> bool:
     return re.search(r"[\s\\^`{|}#]|%(?![89A-Fa-f][0-9A-Fa-f])", text) is None
 
 
-_ATOM = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~\x80-\U0010ffff-]+"
+#: Anything but controls, spaces and specials. A class that listed all of Unicode would take 20 ms to compile.
+_ATOM = r'[^\x00-\x20\x7f"(),.:;<>@\[\\\]]+'
 _QUOTED = r'"(?:[^"\\\r\n]|\\.)*"'
 _EMAIL_ADDRESS = re.compile(rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})@[ \t]*(?:{_ATOM}(?:\.{_ATOM})*|\[([^\[\]\\]*)\])")
 _COMMENT = re.compile(r"[ \t]*\([^()\\]*\)[ \t]*")

@@ -9,7 +9,7 @@ from tests.apiserver.cacher.filled import PODS, Pods
 
 @pytest.mark.parametrize("pretty", [False, True])
 async def test_a_list_encoded_in_slices_equals_one_encoded_at_once(pretty):
-    cache, metadata = Pods(250), {"resourceVersion": "7"}
+    cache, metadata = Pods(1000), {"resourceVersion": "7"}
     bodies = [entry.body for entry in cache.entries()]
     table = TableForm(STRATEGIES[PODS], cache.codec, None, "v1", "Metadata")
     for form in (cache.form, PartialForm(cache.codec, None, "v1"), table):

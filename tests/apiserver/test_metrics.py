@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from minik8s.apimachinery.release import BUILD
-from minik8s.apiserver.metrics import Metrics, RequestTerminated
+from minik8s.apiserver.metrics import Metrics, RequestTerminated, exposition
 from minik8s.apiserver.storage import store_error
 from minik8s.etcd_raft.client.errors import error_from
 from tests.scrapes import total
@@ -75,3 +75,14 @@ async def test_requests_with_a_client_certificate_record_its_remaining_lifetime(
     after = (await api.http.get("/metrics")).text
 
     assert [total(after, name, le=le) - total(before, name, le=le) for le in ("43200", "86400")] == [0, 3]
+
+
+def test_latencies_are_formatted_as_prometheus_client_formats_them():
+    metrics = Metrics()
+    metrics.observe(PODS, 201, 0.3)
+    metrics.observe(('a"b', "c\\d", "e\nf", "", "GET", "v1"), 200, 1e7)
+
+    def latencies(lines):
+        return [line for line in lines if "duration_seconds" in line]
+
+    assert latencies(metrics.render().splitlines()) == latencies(exposition(metrics)) != []

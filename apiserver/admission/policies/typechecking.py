@@ -11,7 +11,9 @@ from typing import Final
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource, lookup
 from minik8s.apimachinery.schema.definitions import Schema, schema_for
+from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.admission.expressions import Expression, Scope
+from minik8s.componentbase.preemption import checkpoint
 
 _MAX_KINDS: Final = 10
 _SCALARS: Final[dict[str, Object]] = {
@@ -24,12 +26,9 @@ _ANY: Final[Object] = {"x-kubernetes-int-or-string": True}
 
 def expression_warnings(spec: Object) -> list[Object]:
     """Return the ``expressionWarnings`` for a policy whose expressions compile."""
-    variables = [variable["name"] for variable in spec.get("variables") or ()]
+    variables = tuple(variable["name"] for variable in spec.get("variables") or ())
     with_params = spec.get("paramKind") is not None
-    scopes = {
-        kind: Scope(variables, params=with_params, schema=json_schema(schema_for(kind), ()))
-        for kind in _kinds(spec)
-    }  # fmt: skip
+    scopes = {kind: _typed_scope(schema_for(kind), variables, with_params) for kind in _kinds(spec)}
     warnings: list[Object] = []
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
@@ -37,6 +36,11 @@ def expression_warnings(spec: Object) -> list[Object]:
             if text and (message := _warning(text, scopes)):
                 warnings.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": message})
     return warnings
+
+
+@expiring_cache(_MAX_KINDS)
+def _typed_scope(schema: Schema, variables: tuple[str, ...], params: bool) -> Scope:
+    return Scope(variables, params=params, schema=json_schema(schema, ()))
 
 
 def _warning(text: str, scopes: dict[Resource, Scope]) -> str:
@@ -61,6 +65,7 @@ def json_schema(schema: Schema, above: tuple[Schema, ...]) -> Object:
     """Convert the schema of a built-in type to JSON Schema. ``above`` holds the enclosing types; a recursive type
     becomes dynamically typed.
     """
+    checkpoint()
     if schema.kind in _SCALARS:
         return _SCALARS[schema.kind]
     if schema in above or schema.kind in ("any", "intstr"):

@@ -62,7 +62,7 @@ class ValidatingPolicy(Policy):
                 return [], {}
             results = (self._denial(index, variables, budget) for index in range(len(self._validations)))
             denials = [denial for denial in results if denial is not None]
-            annotations, annotation_failures = self._audit_annotations(variables, budget)
+            annotations, annotation_failures = self._audit_annotations(variables, Budget())
         except EvaluationError as error:  # a match condition failed, or the cost budget is exhausted
             return self._failure_denials(str(error)), {}
         return denials + annotation_failures, annotations

@@ -36,9 +36,9 @@ def _conditions(conditions: list[Object]) -> "MatchConditions | None":
     if not conditions:
         return None
     # imported lazily: few webhooks have match conditions
-    from minik8s.apiserver.admission.expressions import MatchConditions, Scope
+    from minik8s.apiserver.admission.expressions import MatchConditions, scope_of
 
-    return MatchConditions(conditions, Scope())
+    return MatchConditions(conditions, scope_of({}))
 
 
 def read(configurations: Iterable[Object]) -> list[Hook]:

@@ -2,6 +2,8 @@
 
 from typing import TYPE_CHECKING
 
+from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission._configuration import Configuration
 from minik8s.apiserver.admission.matching import is_exempt
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.context import Context
@@ -12,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class _Webhooks(Plugin):
-    """The base of both plugins. It reads the configurations on the first request after one of them has changed."""
+    """The base of both plugins. It reads a configuration on the first request after it has changed."""
 
     handles = frozenset({"CREATE", "UPDATE", "DELETE", "CONNECT"})
     plural = ""
@@ -21,30 +23,24 @@ class _Webhooks(Plugin):
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._cache = context.endpoint("admissionregistration.k8s.io", self.plural).cache
-        self._cache.listeners.append(self._changed)
         self._client: WebhookClient | None = None
-        self._dispatcher: WebhookDispatcher | None = None
-        self._stale = True
+        cache = context.endpoint("admissionregistration.k8s.io", self.plural).cache
+        self._dispatcher: Configuration[WebhookDispatcher] = Configuration(self._build_dispatcher, cache)
 
-    def _changed(self, change: object) -> None:
-        self._stale = True
-
-    def _dispatcher_for(self, attributes: Attributes) -> "WebhookDispatcher | None":
+    async def _dispatcher_for(self, attributes: Attributes) -> "WebhookDispatcher | None":
         """Return the dispatcher of the configured webhooks, or None if there are none to call."""
-        if self._stale:
-            self._dispatcher = self._build_dispatcher()
-            self._stale = False
-        return None if self._dispatcher is None or is_exempt(attributes.resource) else self._dispatcher
+        return None if is_exempt(attributes.resource) else await self._dispatcher.current()
 
-    def _build_dispatcher(self) -> "WebhookDispatcher | None":
-        if not len(self._cache):
+    def _build_dispatcher(self, configurations: list[Object]) -> "WebhookDispatcher | None":
+        if not configurations:
             return None
         from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher
         from minik8s.apiserver.admission.webhooks.hooks import Hook, read
         from minik8s.apiserver.webhooks.client import WebhookClient
 
-        hooks: list[Hook] = read(self._cache.codec.decode_body(entry.body) for entry in self._cache.entries(""))
+        hooks: list[Hook] = []
+        for configuration in configurations:  # in the order of their names
+            hooks += self._dispatcher.compiled(lambda changed: read([changed]), configuration)
         self._client = self._client or WebhookClient(self._context)
         return WebhookDispatcher(self._context, self._client, hooks, self.step) if hooks else None
 
@@ -54,7 +50,7 @@ class MutatingWebhooks(_Webhooks):
     step = "admit"
 
     async def admit(self, attributes: Attributes) -> None:
-        dispatcher = self._dispatcher_for(attributes)
+        dispatcher = await self._dispatcher_for(attributes)
         if dispatcher is not None:
             await dispatcher.mutate(attributes)
 
@@ -64,6 +60,6 @@ class ValidatingWebhooks(_Webhooks):
     step = "validating"
 
     async def validate(self, attributes: Attributes) -> None:
-        dispatcher = self._dispatcher_for(attributes)
+        dispatcher = await self._dispatcher_for(attributes)
         if dispatcher is not None:
             await dispatcher.validate(attributes)

@@ -289,9 +289,7 @@ class ConvertingStore(Store):
         return self._read(converted)
 
     async def read_back(self, obj: Object) -> Object:
-        """Return an object as it is read once it is stored: without what the storage version cannot hold."""
-        if obj["apiVersion"] == self._stored:
-            return obj
+        """Return an object as it is read once it is stored: defaulted, and without what the storage version lacks."""
         (stored,) = await self._convert([obj], self._stored)
         return await self.in_own_version(stored)
 

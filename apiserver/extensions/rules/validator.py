@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from minik8s.apimachinery.cel.environment import Pool
-from minik8s.apimachinery.cel.errors import REQUEST_LIMIT, Budget, OutOfBudget
+from minik8s.apimachinery.cel.errors import Budget, OutOfBudget
 from minik8s.apimachinery.cel.schemas import Types, as_resource, view
 from minik8s.apimachinery.cel.values import NONE, Optional
 from minik8s.apimachinery.errors import FieldError, invalid_value
@@ -17,11 +17,9 @@ from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.rules.rule import ROOT, Rule, is_of
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
+from minik8s.componentbase.preemption import checkpoint
 
 RULES: Final = "x-kubernetes-validations"
-
-#: A rule that runs out of budget after spending this much is named as the cause. Upstream's limits have this ratio.
-_CALL_LIMIT = REQUEST_LIMIT // 10
 
 
 class RuleNode:
@@ -81,6 +79,7 @@ def _child_node(schema: Any, ruled: Any, types: Types) -> RuleNode | None:
 
 
 def has_rules(schema: Object) -> bool:
+    checkpoint()
     if schema.get(RULES):
         return True
     children: Iterable[Any] = (*(schema.get("properties") or {}).values(), *(schema.get("allOf") or ()))
@@ -156,6 +155,7 @@ class _OldValue:
 
 
 def _validate(node: RuleNode, value: Any, old_value: _OldValue, path: Path, budget: Budget) -> Iterator[FieldError]:
+    checkpoint()
     if value is None:
         return
     if node.ruled and is_of(value, node.kind):
@@ -182,12 +182,11 @@ def _evaluate_node_rules(
     for rule in node.rules:
         if rule.uses_old and old is None and not rule.optional:
             continue
-        available = budget.left
         try:
             error, evaluated = rule.evaluate(path, node.kind, value, optional if rule.optional else plain, budget)
         except OutOfBudget as overrun:
             detail = "validation failed due to running out of cost budget, no further validation rules will be run"
-            if available > _CALL_LIMIT:
+            if budget.left >= 0:
                 why = "no further validation rules will be run due to call cost exceeds limit for rule"
                 detail = f"'{overrun}': {why}: {rule.name}"
             raise _Exhausted(invalid_value(path, node.kind, detail)) from None

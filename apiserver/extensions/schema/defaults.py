@@ -14,6 +14,7 @@ from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.pruning import META, prune
 from minik8s.apiserver.extensions.schema.reporting import literal
 from minik8s.apiserver.extensions.schema.validation import violations
+from minik8s.componentbase.preemption import checkpoint
 
 
 def validate_defaults(
@@ -24,6 +25,7 @@ def validate_defaults(
     ``around`` is set inside an embedded resource's metadata, where a default is validated as part of the whole
     resource.
     """
+    checkpoint()
     if node.own_default is None and not node.with_defaults:
         return
     if node.own_default is not None:

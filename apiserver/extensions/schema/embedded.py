@@ -14,6 +14,7 @@ from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.reporting import literal
 from minik8s.apiserver.registry import objectmeta
+from minik8s.componentbase.preemption import checkpoint
 
 _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
@@ -27,6 +28,7 @@ def decode_embedded(node: Node, value: Any, path: Path, lenient: bool = False) -
 
 
 def _decode(node: Node, value: Any, path: Path, lenient: bool) -> Iterator[str]:
+    checkpoint()
     if isinstance(value, dict):
         if node.embedded:
             yield from _decode_resource(value, path, lenient)
@@ -74,6 +76,7 @@ def _read_metadata(raw: Any, metadata_path: Path, lenient: bool) -> tuple[Object
 
 def validate_embedded(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
     """Yield the errors in the ``apiVersion``, ``kind`` and ``metadata`` of embedded resources."""
+    checkpoint()
     if not node.with_embedded:
         return
     if isinstance(value, dict):

@@ -14,6 +14,7 @@ from minik8s.apimachinery.patterns import PatternError, matcher
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import is_plain
 from minik8s.apiserver.extensions.schema.reporting import limit_errors
+from minik8s.componentbase.preemption import checkpoint
 
 #: Where a schema is nested.
 _ROOT: Final = 0
@@ -61,6 +62,7 @@ def _errors(schema: Object, path: Path) -> Iterator[FieldError]:
 
 def _structure_errors(schema: Object, path: Path, level: int) -> Iterator[FieldError]:
     """Yield the errors in the types and nesting of a schema and its children."""
+    checkpoint()
     if level != _ROOT and is_plain(schema):
         return
     kind = schema.get("type") or ""
@@ -186,6 +188,7 @@ def _completeness_errors(constraints: Object, structure: Any, structure_path: Pa
     """Yield an error for each field that ``constraints`` mentions under ``anyOf``, ``allOf``, ``oneOf`` or ``not``
     but that the schema ``structure`` does not declare outside them. ``path`` is the location of ``constraints``.
     """
+    checkpoint()
     for name in ("not", "allOf", "anyOf", "oneOf"):
         child = constraints.get(name)
         if isinstance(child, dict):

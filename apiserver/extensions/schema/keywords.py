@@ -12,6 +12,7 @@ from minik8s.apiserver.extensions.schema.fieldpath import find_field
 from minik8s.apiserver.extensions.schema.node import is_plain
 from minik8s.apiserver.extensions.schema.pruning import META
 from minik8s.apiserver.extensions.schema.reporting import literal
+from minik8s.componentbase.preemption import checkpoint
 
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _REASONS: Final = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
@@ -35,6 +36,7 @@ class SchemaContext(NamedTuple):
 
 def validate_keywords(schema: Any, path: Path, place: SchemaContext) -> Iterator[FieldError]:
     """Yield the errors in the keywords of a schema and its children."""
+    checkpoint()
     if not isinstance(schema, dict) or is_plain(schema):
         return
     yield from _validate_own_keywords(schema, path, place)

@@ -9,12 +9,14 @@ from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.reporting import literal
+from minik8s.componentbase.preemption import checkpoint
 
 _NOT_AN_OBJECT: Final = "must be an object for an array of list-type map"
 
 
 def validate_list_types(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
     """Yield one error for each duplicated list item, at its second occurrence only."""
+    checkpoint()
     if not node.with_identity:
         return
     if isinstance(value, dict):

@@ -11,6 +11,7 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema.constraints import ValueValidation
+from minik8s.componentbase.preemption import checkpoint
 
 #: The Python types of each JSON type. Integers may be written as ``3.0``.
 _PYTHON_TYPES: Final = {
@@ -114,6 +115,7 @@ def is_plain(schema: Object) -> bool:
 
 
 def node_of(schema: Object) -> Node:
+    checkpoint()
     return _plain(schema["type"]) if is_plain(schema) else Node(schema)
 
 

@@ -5,6 +5,7 @@ from typing import Any, Final
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import FREE, Node
+from minik8s.componentbase.preemption import checkpoint
 
 #: The fields that every resource has, whether or not its schema declares them.
 META: Final = frozenset(("apiVersion", "kind", "metadata"))
@@ -22,6 +23,7 @@ def prune(node: Node, value: Any, resource: bool = False) -> list[Path]:
 
 
 def _prune(node: Node, value: Any, path: Path, unknown: list[Path], resource: bool, preserve: bool) -> None:
+    checkpoint()
     if type(value) is dict:
         _prune_fields(node, value, path, unknown, resource, preserve)
     elif type(value) is list:
@@ -73,6 +75,7 @@ def fill(node: Node, value: Any) -> None:
 
 
 def _with_defaults(node: Node, value: Any) -> Any:
+    checkpoint()
     if value is None and not node.nullable and node.own_default is not None:
         value = node.own_default()
     fill(node, value)

@@ -7,6 +7,7 @@ from typing import Any
 import orjson
 
 from minik8s.apiserver.extensions.schema.node import FREE, Node
+from minik8s.componentbase.preemption import checkpoint
 
 
 class CorrelatedObject:
@@ -67,6 +68,7 @@ class CorrelatedObject:
         return self._same
 
     def _compare(self, new: Any, old: Any) -> bool:
+        checkpoint()
         if type(new) is not type(old):
             return False
         if isinstance(new, dict):

@@ -16,6 +16,7 @@ from minik8s.apiserver.extensions.schema.constraints import Problem, mistyped, w
 from minik8s.apiserver.extensions.schema.node import FREE, Node
 from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
 from minik8s.apiserver.extensions.schema.reporting import MAX_ERRORS, limit_errors, literal
+from minik8s.componentbase.preemption import checkpoint
 
 _TYPES: Final = {
     dict: "object", list: "array", str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null",
@@ -30,6 +31,7 @@ _INT64: Final = 1 << 63
 
 def fits(node: Node, value: Any) -> bool:
     """Return whether a value and everything in it satisfies the schema."""
+    checkpoint()
     kind = type(value)
     limits = node.limits
     if value is None:
@@ -146,6 +148,7 @@ def _junctor_problem(requirement: str) -> tuple[Problem]:
 
 def _validate(node: Node, value: Any, path: Path, old: CorrelatedObject | None) -> _Result:
     """Validate a value recursively, in upstream's order and counting matches as upstream does."""
+    checkpoint()
     result = _Result()
     original = value
     if type(value) is int and not -_INT64 <= value < _INT64:

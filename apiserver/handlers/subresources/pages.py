@@ -4,10 +4,10 @@ The backend controls a page's size, and a few hundred compressed kilobytes can e
 therefore processed in chunks, and a compressed page is rewritten only if it stays within limits.
 """
 
-import asyncio
 import zlib
 from collections.abc import AsyncIterator
 
+from minik8s.apiserver._timeslice import next_turn
 from minik8s.apiserver.handlers.subresources.links import Links, Rewriter
 from minik8s.componentbase.net.httpstream import StreamedResponse
 
@@ -83,7 +83,7 @@ async def _rewrite_compressed(compressed: bytes, window: int, rewriter: Rewriter
             if size > MAX_UNPACKED or not (plain or decompressor.eof):
                 return None
             out += compressor.compress(rewriter.feed(plain))
-            await asyncio.sleep(0)  # let other requests run
+            await next_turn()
     except zlib.error:
         return None
     return bytes(out + compressor.compress(rewriter.feed(b"", last=True)) + compressor.flush())

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.apply.fieldset import SELF, FieldSet, in_order
 from minik8s.apimachinery.apply.shape import DEDUCE, LEAF, MAP, STRUCT, Shape
+from minik8s.componentbase.preemption import checkpoint
 
 MISSING: Final[Any] = object()
 
@@ -22,6 +23,7 @@ def compare(old: dict[str, Any], new: dict[str, Any], shape: Shape) -> tuple[Fie
 
 def _compare_maps(old: dict[str, Any], new: dict[str, Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
     """Record in ``changed`` and ``removed`` how two maps or structs differ."""
+    checkpoint()
     shared_count = 0
     has_schema = shape.kind != DEDUCE
     for name, after in new.items():
@@ -58,6 +60,7 @@ def _put_in_order(fields: FieldSet) -> None:
 
 def _all_fields(value: Any, shape: Shape) -> FieldSet:
     """Return the field set of a non-empty value that was added or removed: the value and all its descendants."""
+    checkpoint()
     kind = shape.kind
     if kind == LEAF or (kind == DEDUCE and type(value) is not dict):
         return {}
@@ -205,6 +208,7 @@ def _compare_lists(before: list[Any], after: list[Any], shape: Shape, changed: F
 
 
 def _compare_element(step: str, old_item: Any, item: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+    checkpoint()
     assert shape.element is not None
     _compare_field(step, old_item, item, shape.element, changed, removed)
 

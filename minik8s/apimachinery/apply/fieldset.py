@@ -14,6 +14,7 @@ from typing import Any
 
 from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError
+from minik8s.componentbase.preemption import checkpoint
 
 FieldSet = dict[str, Any]
 Path = tuple[str, ...]
@@ -38,6 +39,7 @@ def fields(*dotted: str) -> FieldSet:
 
 def paths(fieldset: FieldSet, prefix: Path = ()) -> Iterator[Path]:
     """Yield every path in the set in upstream's order: at each level the members first, then their descendants."""
+    checkpoint()
     for step, children in fieldset.items():
         if step != SELF and (not children or SELF in children):
             yield (*prefix, step)
@@ -75,6 +77,7 @@ def render(path: Path) -> str:
 
 def ordered(fieldset: FieldSet) -> FieldSet:
     """Return the field set sorted recursively into canonical order."""
+    checkpoint()
     if not fieldset:
         return fieldset
     return {step: ordered(fieldset[step]) for step in in_order(fieldset)}
@@ -98,6 +101,7 @@ def decode(value: Any) -> FieldSet:
 
 
 def _decoded(value: Any) -> FieldSet:
+    checkpoint()
     if value is None:
         return {}
     if not isinstance(value, dict):
@@ -131,6 +135,7 @@ def union(a: FieldSet, b: FieldSet) -> FieldSet:
 
 def _union_children(a: FieldSet, b: FieldSet) -> FieldSet:
     """Return the union of two non-empty sets. Copies ``a`` only if ``b`` adds to it."""
+    checkpoint()
     merged = a
     has_new_steps = False
     for step, b_node in b.items():
@@ -159,6 +164,7 @@ def difference(a: FieldSet, b: FieldSet) -> FieldSet:
     """Return the fields in ``a`` but not in ``b``. This is not recursive: if ``b`` has ``.spec`` but not
     ``.spec.replicas``, the latter stays in the result.
     """
+    checkpoint()
     reduced = a
     # Iterate over the smaller set: a write may touch thousands of fields while many managers own a few each.
     for step in a if len(a) < len(b) else b:
@@ -196,6 +202,7 @@ def _compact(node: FieldSet) -> FieldSet | None:
 
 def covers(a: FieldSet, b: FieldSet) -> bool:
     """Report whether ``b`` is a subset of ``a``."""
+    checkpoint()
     for step, b_node in b.items():
         a_node = a.get(step)
         if a_node is None:
@@ -209,6 +216,7 @@ def covers(a: FieldSet, b: FieldSet) -> bool:
 
 
 def intersection(a: FieldSet, b: FieldSet) -> FieldSet:
+    checkpoint()
     shared: FieldSet = {}
     for step, a_node in a.items():
         b_node = b.get(step)
@@ -229,6 +237,7 @@ def _intersect_nodes(a_node: FieldSet, b_node: FieldSet) -> FieldSet | None:
 
 def recursive_difference(a: FieldSet, b: FieldSet) -> FieldSet:
     """Return ``a`` without the fields of ``b`` and their descendants."""
+    checkpoint()
     reduced = a
     for step, b_node in b.items():
         a_node = a.get(step)
@@ -270,4 +279,5 @@ def matching(a: FieldSet, pattern: FieldSet) -> FieldSet:
 
 def leaves(fieldset: FieldSet) -> FieldSet:
     """Return the fields of the set that have no descendants in it."""
+    checkpoint()
     return {step: leaves(children) for step, children in fieldset.items() if step != SELF}

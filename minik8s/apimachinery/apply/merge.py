@@ -11,6 +11,7 @@ from minik8s.apimachinery.apply import fieldset
 from minik8s.apimachinery.apply.compare import MISSING
 from minik8s.apimachinery.apply.fieldset import FieldSet, is_member
 from minik8s.apimachinery.apply.shape import DEDUCE, DEDUCED, KEYED, LEAF, MAP, SET, STRUCT, Shape
+from minik8s.componentbase.preemption import checkpoint
 
 
 def merge(live: Any, config: Any, shape: Shape) -> Any:
@@ -19,6 +20,7 @@ def merge(live: Any, config: Any, shape: Shape) -> Any:
     If either is ``MISSING`` (absent), the other is returned. A null in the configuration does not empty a map or
     list that is merged entry by entry.
     """
+    checkpoint()
     if config is MISSING or live is MISSING:
         return live if config is MISSING else config
     kind = shape.kind
@@ -105,6 +107,7 @@ def fields_of(obj: dict[str, Any], shape: Shape) -> FieldSet:
 
 
 def _map_fields(value: dict[str, Any], shape: Shape) -> FieldSet:
+    checkpoint()
     fields: FieldSet = {}
     for name, item in value.items():
         step, child_shape = shape.child(name)
@@ -152,6 +155,7 @@ def with_ancestors(owned: FieldSet, shape: Shape) -> FieldSet:
     """Return a field set extended by the struct fields that are ancestors of its members: with ``.spec.replicas`` it
     also has ``.spec``. Field sets normally omit those ancestors.
     """
+    checkpoint()
     extended: FieldSet = {}
     for step, children in owned.items():
         if children and step != fieldset.SELF:
@@ -169,6 +173,7 @@ def with_ancestors(owned: FieldSet, shape: Shape) -> FieldSet:
 
 def remove(value: Any, gone: FieldSet, shape: Shape) -> Any:
     """Return the value without the fields in ``gone``. A map or list that ends up empty becomes null."""
+    checkpoint()
     kind = shape.kind
     if kind == DEDUCE:
         kind = MAP if isinstance(value, dict) else LEAF
@@ -204,6 +209,7 @@ def _remove_elements(items: list[Any], gone: FieldSet, shape: Shape) -> list[Any
 
 def reconciled(owned: FieldSet, shape: Shape) -> FieldSet:
     """Adapt a field set to the current schema: a field that has since become atomic is owned as a whole."""
+    checkpoint()
     adapted = owned
     for step, children in owned.items():
         if not children or step == fieldset.SELF:

@@ -11,6 +11,7 @@ from minik8s.apimachinery.apply.element import ElementError, json_text
 from minik8s.apimachinery.apply.shape import DEDUCED, KEYED, SET, shape_of
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.schema.definitions import Schema
+from minik8s.componentbase.preemption import checkpoint
 
 
 class TypedError(ValueError):
@@ -53,6 +54,7 @@ def _format_path(path: _Path) -> str:
 
 def _errors(value: Any, schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
     """Yield the path and the reason of each mismatch between a value and its schema."""
+    checkpoint()
     kind = schema.kind
     if value is None or kind == "any":
         return

@@ -11,7 +11,9 @@ from minik8s.apimachinery.cel.functions import Dispatch, Overload
 from minik8s.apimachinery.cel.library import DECLARED, KNOWN, PATCHES
 from minik8s.apimachinery.cel.tree import Node, Reader, parts
 from minik8s.apimachinery.cel.values import NAMES
+from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.componentbase import optional
+from minik8s.componentbase.preemption import checkpoint
 
 #: The checker's built-in extensions. Upstream added them in 1.28 (optional), 1.29 (sets), 1.32 (two variables) and 1.34
 #: (lists). The built-in ``string`` is replaced by one that also accepts IP addresses.
@@ -87,7 +89,8 @@ class Pool:
         To give a variable its type, the expression is wrapped as ``[_1].map(self, expression)``, where the
         placeholder ``_1`` has the type that ``self`` should have.
         """
-        if not all(type_name in self._placeholders for _, type_name in variables):
+        variables = tuple((name, type_name) for name, type_name in variables if name.partition(".")[0] in expression)
+        if not self._placeholders or not all(type_name in self._placeholders for _, type_name in variables):
             return None
         environment = self.environment(tuple((name, type_name) for type_name, name in self._placeholders.items()), True)
         wrapped = f"{expression}\n"  # it may end in a comment
@@ -117,7 +120,12 @@ def dispatch() -> dict[str, Dispatch]:
 
 def check(expression: str, variables: Mapping[str, str], pool: Pool | None = None) -> Checked:
     """Parse and type-check an expression. Raises CompileError."""
-    declared = tuple(sorted(variables.items()))
+    checkpoint()
+    return _check(expression, tuple(sorted(variables.items())), pool)
+
+
+@expiring_cache(16)  # the cost of a CRD's rule is estimated right after the rule is compiled
+def _check(expression: str, declared: Declared, pool: Pool | None) -> Checked:
     if pool is not None and (checked := pool.check_shared(expression, declared)) is not None:
         return checked
     # Only the slow parser's syntax errors match upstream's, so retry with it on failure.
@@ -146,6 +154,7 @@ def parse(expression: str) -> Node | None:
 
 
 def _compile(environment: Any, expression: str) -> Checked:
+    checkpoint()
     checked = environment.compile(expression)
     type_name = "".join(map(_lower, _WORDS(checked.return_type().name())))
     return Checked(checked.serialize(), strip_packages(type_name))

@@ -1,14 +1,18 @@
 """CEL errors, and the cost budget that stops expensive expressions.
 
 The budget uses upstream's cost units: one per variable, field or call, and a tenth per character or element scanned.
-A unit takes less than half a microsecond. Functions that are slower here cost more than upstream's, so the budget
-bounds time. Counting steps rather than seconds gives the same result on every machine.
+Upstream charges little for some long work, such as comparing large objects or replacing by a long string. That is
+counted apart, in steps of about ten bytes or half a microsecond, so the budget bounds time and memory too. Counting
+rather than timing gives the same result on every machine.
 """
 
 from typing import NoReturn
 
-#: The budget per request, about 20 to 50 ms. Upstream allows 10,000,000, about a second, but on a separate thread.
-REQUEST_LIMIT = 100_000
+from minik8s.componentbase.preemption import checkpoint
+
+#: Upstream's limits: for one object or policy (``RuntimeCELCostBudget``), and for one expression (``PerCallLimit``).
+REQUEST_LIMIT = 10_000_000
+_CALL_LIMIT = 1_000_000
 
 
 class CompileError(ValueError):
@@ -34,10 +38,12 @@ class OutOfBudget(EvaluationError):
 class Budget:
     """The remaining evaluation cost, in cost units. Several expressions may share one budget."""
 
-    __slots__ = ("left",)
+    __slots__ = ("_reserve", "_steps", "left")
 
     def __init__(self, limit: int = REQUEST_LIMIT) -> None:
         self.left = limit
+        self._reserve = 0  # what the running expression may not use
+        self._steps = limit
 
     def spend(self, cost: int) -> None:
         """Charge ``cost`` or raise OutOfBudget. Call before doing the work or allocating its memory."""
@@ -48,6 +54,23 @@ class Budget:
     def spend_scan(self, size: int, passes: int = 1) -> None:
         """Charge for scanning ``size`` characters or elements ``passes`` times."""
         self.spend(-(-size * passes // 10))  # a tenth of a unit each, rounded up
+
+    def _work(self, steps: int) -> None:
+        """Count work for which upstream charges nothing. Too much of it exhausts the whole budget."""
+        checkpoint()
+        self._steps -= steps
+        if self._steps < 0:
+            self.left = -1
+            self._reserve = 0
+            self.exhausted()
+
+    def _cap(self, limit: int = _CALL_LIMIT) -> int:
+        """Make at most ``limit`` of the remaining cost available, and return what was available before."""
+        available = self.left
+        total = available + self._reserve
+        self.left = min(total, limit)
+        self._reserve = total - self.left
+        return available
 
     def exhausted(self) -> NoReturn:
         raise OutOfBudget("operation cancelled: actual cost limit exceeded")

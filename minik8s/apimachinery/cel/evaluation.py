@@ -9,6 +9,7 @@ the result.
 """
 
 from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -16,7 +17,8 @@ from minik8s.apimachinery.cel.environment import dispatch
 from minik8s.apimachinery.cel.errors import Failure, NoSuchKey
 from minik8s.apimachinery.cel.functions import Dispatch
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
-from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type
+from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type, UInt
+from minik8s.componentbase.preemption import checkpoint
 
 Frame = list[Any]
 Run = Callable[[Frame], Any]
@@ -27,7 +29,12 @@ Piece = tuple[Run, int]
 _LIST_COST = 10
 _MAP_COST = 30
 _STRUCT_COST = 40
-_FAILURE_COST = 5
+_FAILURE_STEPS = 5
+#: What an iteration of ``all`` and of ``exists`` costs upstream, which reads and tests an accumulator.
+_ITERATION_COSTS = {"_&&_": 3, "_||_": 4}
+_FREE_CALLS = ("or", "orValue")
+_CONVERSIONS = ("bool", "double", "duration", "int", "timestamp", "uint")
+_SET_TYPES = (str, int, UInt, float)
 _TYPES = {name: Type(name) for name in {*NAMES.values()}}
 
 #: Fills the frame slot of an unbound variable.
@@ -118,8 +125,7 @@ class _Builder:
         return run, cost + 1
 
     def list(self, node: ListOf) -> Piece:
-        if not node.optional and all(isinstance(element, Constant) for element in node.elements):
-            value = [element.value for element in node.elements if isinstance(element, Constant)]
+        if (value := _literal(node)) is not MISSING:
             return (lambda _: value), 0
         pieces = [self.compile(element) for element in node.elements]
         runs = [run for run, _ in pieces]
@@ -150,6 +156,7 @@ class _Builder:
             runs.append((run_key, run_value, optional))
 
         def run(frame: Frame) -> Any:
+            frame[0]._work(len(runs))
             mapping = {}
             for key, value, optional in runs:
                 item = value(frame)
@@ -158,27 +165,38 @@ class _Builder:
                 mapping[_hashable(key(frame))] = item.value if optional else item
             return mapping
 
-        return run, cost
+        return run, cost if _literal(node) is MISSING else 0
 
     def struct(self, node: StructOf) -> Piece:
         """Compile an object construction like a map literal with constant keys."""
         run, cost = self.map(MapOf([(Constant(name), value, optional) for name, value, optional in node.fields]))
-        return (lambda frame: Struct(node.name, run(frame))), cost - _MAP_COST + _STRUCT_COST
+        return (lambda frame: Struct(node.name, run(frame))), max(cost - _MAP_COST, 0) + _STRUCT_COST
 
     def call(self, node: Call) -> Piece:
         if compile_operator := _SHORT_CIRCUITING.get(node.function):
             return compile_operator(self, *node.arguments)
+        if node.function == "@in" and (members := _literal_set(node.arguments[1])):
+            operand, cost = self.compile(node.arguments[0])
+            return (lambda frame: type(value := operand(frame)) in _SET_TYPES and value in members), cost
+        if (converted := _literal(node)) is not MISSING:
+            return (lambda _: converted), 0
         table = dispatch()[node.function]
         pieces = [self.compile(argument) for argument in node.arguments]
         runs = [run for run, _ in pieces]
-        cost = table.base_cost + sum(cost for _, cost in pieces)
-        if len(runs) == 2:
+        cost = (0 if node.function in _FREE_CALLS else 1) + sum(cost for _, cost in pieces)
+        steps = table.base_cost - 1
+        if len(runs) == 2 and not steps:
             return _binary(table, *runs), cost
 
         def run(frame: Frame) -> Any:
             arguments = [argument(frame) for argument in runs]
             function, takes_budget = table[tuple(map(type, arguments))]
-            return function(frame[0], *arguments) if takes_budget else function(*arguments)
+            if steps:
+                frame[0]._work(steps)
+            if not takes_budget:
+                return function(*arguments)
+            frame[0].left += 1  # it charges its whole cost
+            return function(frame[0], *arguments)
 
         return run, cost
 
@@ -201,7 +219,7 @@ class _Builder:
                 if type(value) is not bool:
                     raise Failure(NO_SUCH_OVERLOAD)
             except Failure as failure:
-                frame[0].spend(_FAILURE_COST)
+                frame[0]._work(_FAILURE_STEPS)
                 if _decides(run_right, frame, decisive):
                     return decisive
                 raise failure.with_traceback(None) from None
@@ -236,7 +254,8 @@ class _Builder:
         if isinstance(step, Call) and step.function in _DECISIVE and step.arguments[0] == Variable(node.accumulator):
             # The macro is ``all`` or ``exists``.
             decisive = _DECISIVE[step.function]
-            run = _quantifier(values, slots, _with_cost(self.compile(step.arguments[1])), decisive)
+            test, test_cost = self.compile(step.arguments[1])
+            run = _quantifier(values, slots, _with_cost((test, test_cost + _ITERATION_COSTS[step.function])), decisive)
             self._slots = outer
             return run, cost + 1
 
@@ -252,6 +271,7 @@ class _Builder:
             items = values(frame)
             frame[accumulator] = start(frame)
             for item in _iterate(items, pairs):
+                frame[0]._work(1)  # an iteration may cost nothing
                 if condition is not None and condition(frame) is False:
                     break
                 frame[accumulator] = run_body(frame, item)
@@ -262,7 +282,7 @@ class _Builder:
     def _initial_value(self, node: Node) -> Piece:
         """Compile an accumulator's initial value. An empty list is new on each run, so it can grow in place."""
         if node == ListOf([], set()):
-            return (lambda _: []), _LIST_COST
+            return (lambda _: []), 0
         return self.compile(node)
 
     def _step(self, step: Node, accumulator: str) -> Piece:
@@ -278,7 +298,7 @@ class _Builder:
                     raise Failure(NO_SUCH_OVERLOAD)
                 return then(frame) if value else frame[slot]
 
-            return choose, cost + 1
+            return choose, cost
         if not isinstance(step, Call) or step.function != "_+_" or step.arguments[0] != Variable(accumulator):
             return self.compile(step)
         added = step.arguments[1]
@@ -291,13 +311,41 @@ class _Builder:
             frame[slot].append(value(frame))
             return frame[slot]
 
-        return append, cost + _LIST_COST + 1
+        return append, cost + _LIST_COST + 2
 
     def _allocate_slot(self, name: str) -> int:
         """Allocate a new frame slot, so that an inner variable does not overwrite an outer one of the same name."""
         self._slots = {**self._slots, name: self.size}
         self.size += 1
         return self.size - 1
+
+
+def _literal(node: Node) -> Any:
+    """Return the value of a constant, or of a list, map or conversion of such values; else ``MISSING``.
+
+    Upstream computes these at compile time too, so they cost nothing.
+    """
+    if isinstance(node, Constant):
+        return node.value
+    if isinstance(node, ListOf) and not node.optional:
+        values = [_literal(element) for element in node.elements]
+        return MISSING if any(value is MISSING for value in values) else values
+    if isinstance(node, MapOf) and all(isinstance(key, Constant) and not optional for key, _, optional in node.entries):
+        mapping = {_literal(key): _literal(value) for key, value, _ in node.entries}
+        return MISSING if any(value is MISSING for value in mapping.values()) else mapping
+    if isinstance(node, Call) and node.function in _CONVERSIONS:
+        argument = _literal(node.arguments[0])
+        with suppress(Failure):  # it is raised again if the call is evaluated
+            convert, _ = dispatch()[node.function][type(argument),]
+            return MISSING if argument is MISSING else convert(argument)
+    return MISSING
+
+
+def _literal_set(node: Node) -> frozenset[Any]:
+    """Return the elements of a literal list of strings or numbers, in which a lookup costs nothing; else none."""
+    values = _literal(node)
+    is_set = isinstance(values, list) and all(type(value) in _SET_TYPES for value in values)
+    return frozenset(values if is_set else ())
 
 
 def _presence(operand: Run, field: str) -> Run:
@@ -322,7 +370,11 @@ def _binary(table: Dispatch, left: Run, right: Run) -> Run:
         left_value = left(frame)
         right_value = right(frame)
         function, takes_budget = table[type(left_value), type(right_value)]
-        return function(frame[0], left_value, right_value) if takes_budget else function(left_value, right_value)
+        if not takes_budget:
+            return function(left_value, right_value)
+        budget = frame[0]
+        budget.left += 1  # it charges its whole cost
+        return function(budget, left_value, right_value)
 
     return run
 
@@ -379,6 +431,7 @@ def _quantifier(values: Run, slots: tuple[int, int], test: Run, decisive: bool) 
     def run(frame: Frame) -> bool:
         failure: Failure | None = None
         for item in _iterate(values(frame), pairs):
+            checkpoint()
             try:
                 value = run_body(frame, item)
                 if value is decisive:
@@ -386,7 +439,7 @@ def _quantifier(values: Run, slots: tuple[int, int], test: Run, decisive: bool) 
                 if type(value) is not bool:
                     raise Failure(NO_SUCH_OVERLOAD)
             except Failure as error:
-                frame[0].spend(_FAILURE_COST)
+                frame[0]._work(_FAILURE_STEPS)
                 failure = failure or error
         if failure:
             raise failure.with_traceback(None)

@@ -2,7 +2,8 @@
 
 A library is a module of functions, each with a signature such as ``(string).contains(string) -> bool``, where the
 leading parentheses hold the receiver. A function whose work grows with its arguments is registered with
-``metered=True``: it gets the cost budget as its first argument and charges for that work itself.
+``metered=True``: it gets the cost budget as its first argument and charges for that work itself, in place of the
+one unit that any other call costs.
 """
 
 import re
@@ -27,7 +28,7 @@ class Overload(NamedTuple):
     run: Callable[..., Any]
     metered: bool
     base_cost: int
-    """The fixed cost of a call: one, or more for functions that take several microseconds."""
+    """The steps of work in a call: one, or more for functions that take several microseconds."""
 
     def accepts(self, types: tuple[type, ...]) -> bool:
         return len(types) == len(self.parameters) and all(map(_matches, self.parameters, types))

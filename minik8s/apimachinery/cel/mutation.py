@@ -25,6 +25,8 @@ _Field = descriptor_pb2.FieldDescriptorProto
 #: Limits on the object types in one expression: their number and their depth. Types beyond them stay undeclared.
 _MAX_TYPES = 500
 _MAX_DEPTH = 50
+#: The steps of work for each value of a result, which is copied several times.
+_VALUE_STEPS = 10
 _DYN_FIELD: Final = (_Field.TYPE_MESSAGE, ".google.protobuf.Value")
 _JSON_PATCH_FIELDS: Final = {**dict.fromkeys(("op", "path", "from"), (_Field.TYPE_STRING, "")), "value": _DYN_FIELD}
 
@@ -85,7 +87,7 @@ def _file_descriptor(name: str, field_types: dict[str, Any]) -> Any:
 
 def to_json(value: Any, budget: Budget) -> Any:
     """Convert a CEL value to JSON. Raises EvaluationError if it has no JSON form."""
-    budget.spend(1)
+    budget._work(_VALUE_STEPS + (len(value) if isinstance(value, str | bytes) else 0))
     if isinstance(value, dict):
         if bad_key := next((key for key in value if not isinstance(key, str)), None):
             raise EvaluationError(f'map key "{bad_key}" is of type {type_name(bad_key)}, not string')
@@ -107,7 +109,7 @@ def to_json(value: Any, budget: Budget) -> Any:
 
 def type_name_errors(value: Any, budget: Budget, path: str = "") -> Iterator[str]:
     """Yield an error for each nested object whose type name does not match its field path."""
-    budget.spend(1)
+    budget._work(_VALUE_STEPS)
     if isinstance(value, Struct):
         path = path or value.name
         if value.name != path:

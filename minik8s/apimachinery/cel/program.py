@@ -7,6 +7,7 @@ from minik8s.apimachinery.cel.environment import Pool, check
 from minik8s.apimachinery.cel.errors import Budget, CompileError, OutOfBudget
 from minik8s.apimachinery.cel.evaluation import MISSING, build
 from minik8s.apimachinery.cel.tree import read
+from minik8s.componentbase.preemption import checkpoint
 
 
 class Program:
@@ -34,7 +35,11 @@ class Program:
         frame[0] = budget
         for name, slot in self._variables:
             frame[slot] = values.get(name, MISSING)
+        checkpoint()
+        available = budget._cap()
         try:
             return self._run(frame)
         except RecursionError:
             raise OutOfBudget("operation cancelled: nested too deeply") from None
+        finally:
+            budget._cap(available)

@@ -18,6 +18,7 @@ from minik8s.apimachinery.cel.escaping import RESERVED, escape
 from minik8s.apimachinery.cel.formatting import parse_duration, parse_timestamp
 from minik8s.apimachinery.cel.values import UnorderedList
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.preemption import checkpoint
 
 _Field = descriptor_pb2.FieldDescriptorProto
 _PACKAGE: Final = "schema"
@@ -105,6 +106,7 @@ class Types:
         return {"boolean": "bool", "number": "double", "integer": "int"}.get(kind or "", "")
 
     def _message(self, properties: Object) -> str:
+        checkpoint()
         message = descriptor_pb2.DescriptorProto()
         message.options.deprecated_legacy_json_field_conflicts = True  # see `_add_field`
         for name, schema in properties.items():
@@ -187,9 +189,11 @@ def _map_view(value_schema: Object) -> View | None:
 
 
 def _object_view(properties: Object) -> View | None:
+    checkpoint()
     views = {name: field_view for name, field in properties.items() if (field_view := view(field))}
 
     def convert(value: Any) -> Any:
+        checkpoint()
         if not isinstance(value, dict):
             return value
         return {name: views[name](item) if name in views else item for name, item in value.items()}

@@ -11,6 +11,7 @@ from typing import Any
 from minik8s.apimachinery.cel.escaping import unescape
 from minik8s.apimachinery.cel.values import UInt
 from minik8s.apimachinery.protowire import packed, wire
+from minik8s.componentbase.preemption import checkpoint
 
 # Field numbers in cel-spec's checked.proto and syntax.proto, named MESSAGE_FIELD.
 _ANY_VALUE = 2
@@ -20,11 +21,15 @@ _MAP_ENTRY_KEY = 1
 _MAP_ENTRY_VALUE = 2
 _TYPE_MESSAGE = 9
 _EXPR_ID = 2
+_EXPR_CALL = 6
+_EXPR_LIST = 7
+_EXPR_COMPREHENSION = 9
 _IDENT_NAME = 1
 _SELECT_OPERAND = 1
 _SELECT_FIELD = 2
 _SELECT_TEST_ONLY = 3
 _CALL_FUNCTION = 2
+_CALL_ARGUMENTS = 3
 _LIST_ELEMENTS = 1
 _STRUCT_NAME = 1
 _STRUCT_ENTRIES = 2
@@ -121,18 +126,21 @@ def read(checked: bytes, around: int = 0, reader: "Reader | None" = None) -> Nod
     ``around`` is the number of outer ``map`` calls to strip, which ``Pool.check_shared`` added for type checking.
     """
     reader = reader or Reader()
-    expression = b""
-    for number, value in parts(checked):
-        if number == _CHECKED_EXPR:
-            expression = value
-        elif number == _CHECKED_TYPE_MAP and _is_message(value):
-            reader.messages.add(fields(value)[_MAP_ENTRY_KEY])
-    node = reader.node(expression)
+    expression = dict(parts(checked)).get(_CHECKED_EXPR, b"")
     for _ in range(around):
-        match node:
-            case Comprehension(step=Call(arguments=[_, ListOf(elements=[inner])])):
-                node = inner
-    return node
+        expression = _unwrapped(expression)
+    if b"__" in expression:  # only escaped field names need the types
+        entries = (value for number, value in parts(checked) if number == _CHECKED_TYPE_MAP)
+        reader.messages.update(fields(entry)[_MAP_ENTRY_KEY] for entry in entries if _is_message(entry))
+    return reader.node(expression)
+
+
+def _unwrapped(expression: bytes) -> bytes:
+    """Return ``inner`` of ``list.map(variable, inner)``: a comprehension whose step is ``accumulator + [inner]``."""
+    step = fields(fields(expression)[_EXPR_COMPREHENSION])[_COMPREHENSION_NODES["step"]]
+    last_argument = fields(fields(step)[_EXPR_CALL])[_CALL_ARGUMENTS]
+    inner: bytes = fields(fields(last_argument)[_EXPR_LIST])[_LIST_ELEMENTS]
+    return inner
 
 
 def parts(checked: bytes) -> Iterator[tuple[int, Any]]:
@@ -183,6 +191,7 @@ class Reader:
         return Select(self.node(operand), name, test=_SELECT_TEST_ONLY in select)
 
     def call(self, data: bytes) -> Node:
+        checkpoint()
         function = ""
         arguments = []
         for number, _, value in wire(data):
@@ -228,10 +237,10 @@ _KINDS: dict[int, Callable[[Reader, bytes], Node]] = {
     3: Reader.constant,
     4: Reader.variable,
     5: Reader.select,
-    6: Reader.call,
-    7: Reader.elements,
+    _EXPR_CALL: Reader.call,
+    _EXPR_LIST: Reader.elements,
     8: Reader.entries,
-    9: Reader.comprehension,
+    _EXPR_COMPREHENSION: Reader.comprehension,
 }
 
 

@@ -14,6 +14,7 @@ import orjson
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.quantity import Quantity
+from minik8s.componentbase.preemption import checkpoint
 
 T = TypeVar("T")
 
@@ -22,7 +23,9 @@ MAX_INT = (1 << 63) - 1
 MIN_INT = -(1 << 63)
 MAX_UINT = (1 << 64) - 1
 
-#: The cost of computing the identity of one item of an ``UnorderedList``.
+#: The characters that are compared in one step of work.
+_COMPARED_PER_STEP = 1000
+#: The steps of computing the identity of one item of an ``UnorderedList``.
 UNORDERED_ITEM_COST = 5
 
 #: The first and the last second that a timestamp can name: the years 1 to 9999.
@@ -99,6 +102,7 @@ class UnorderedList(list[Any]):
         return {self._identity(item): item for item in items}
 
     def _identity(self, item: Any) -> Any:
+        checkpoint()
         identity = [item.get(key) for key in self.keys] if self.keys and isinstance(item, dict) else item
         return orjson.dumps(identity, default=str, option=orjson.OPT_SORT_KEYS | orjson.OPT_NON_STR_KEYS)
 
@@ -196,10 +200,11 @@ def list_index(key: Any) -> int:
 
 
 def equal(budget: Budget, one: Any, other: Any) -> bool:
-    """Compare two values by CEL equality, where only numbers are equal across types. Charges for each element."""
+    """Compare two values by CEL equality, where only numbers are equal across types. Counts the work, at no cost."""
+    checkpoint()
     kind = type(one)
     if kind is UnorderedList and isinstance(other, list):
-        budget.spend(1 + UNORDERED_ITEM_COST * (len(one) + len(other)))
+        budget._work(1 + UNORDERED_ITEM_COST * (len(one) + len(other)))
         other_items = one.by_identity(other)
         items = one.by_identity(one)
         if len(one) != len(other) or items.keys() != other_items.keys():
@@ -209,13 +214,13 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
         return isinstance(one, list) and equal(budget, other, one)
     if kind is not type(other):
         return kind in _NUMBERS and type(other) in _NUMBERS and one == other
-    if kind is str:
-        budget.spend_scan(min(len(one), len(other)))
+    if kind is str or kind is bytes:
+        budget._work(len(one) // _COMPARED_PER_STEP)
     elif kind is list:
-        budget.spend(1 + min(len(one), len(other)))
+        budget._work(1 + min(len(one), len(other)))
         return len(one) == len(other) and all(equal(budget, a, b) for a, b in zip(one, other, strict=True))
     elif isinstance(one, dict):
-        budget.spend(1 + min(len(one), len(other)))
+        budget._work(1 + min(len(one), len(other)))
         return len(one) == len(other) and all(k in other and equal(budget, v, other[k]) for k, v in one.items())
     elif kind is Optional:
         return one.present == other.present and equal(budget, one.value, other.value)

@@ -1,10 +1,12 @@
 """JSON merge patch (RFC 7386): null removes, objects merge, everything else replaces."""
 
 from minik8s.apimachinery.patch import Json
+from minik8s.componentbase.preemption import checkpoint
 
 
 def apply(original: Json, patch: Json) -> Json:
     """Return the patched value. Neither argument is mutated."""
+    checkpoint()
     if not isinstance(patch, dict):
         return patch
     merged = dict(original) if isinstance(original, dict) else {}

@@ -13,6 +13,7 @@ import orjson
 
 from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.definitions import Field, Schema
+from minik8s.componentbase.preemption import checkpoint
 
 _DIRECTIVE = "$patch"
 _RETAIN = "$retainKeys"
@@ -77,6 +78,7 @@ def element_schema(schema: Schema) -> Schema:
 
 def _merge_map(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> dict[str, Json]:
     """Merge a patch into a map and return the result. Both arguments are modified."""
+    checkpoint()
     if _DIRECTIVE in patch:
         return _replace_or_delete(patch)
     _retain_keys(original, patch)

@@ -8,6 +8,7 @@ import orjson
 from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import TOO_DEEP, TOO_MANY, too_deep, too_many
 from minik8s.apimachinery.schema.path import Path, format_paths
+from minik8s.componentbase.preemption import checkpoint
 
 
 class JSONParseError(DecodeError):
@@ -24,6 +25,7 @@ def parse_json(body: bytes) -> tuple[Any, list[str]]:
         value = orjson.loads(body)
     except orjson.JSONDecodeError as decode_error:
         raise JSONParseError(_error_message(body, decode_error)) from None
+    checkpoint()
     if too_deep(value, body):
         raise JSONParseError(TOO_DEEP)
     if too_many(value, body):
@@ -61,6 +63,7 @@ def duplicate_fields(body: bytes) -> list[str]:
 
     def to_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         nonlocal has_duplicates
+        checkpoint()
         plain = dict(pairs)
         if len(plain) == len(pairs):
             return plain
@@ -73,6 +76,7 @@ def duplicate_fields(body: bytes) -> list[str]:
 
 
 def _duplicate_paths(value: Any, path: Path) -> Iterator[Path]:
+    checkpoint()
     if isinstance(value, _WithDuplicates):
         yield from map(path.field, value.duplicate_keys)
     if isinstance(value, dict):

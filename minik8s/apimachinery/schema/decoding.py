@@ -14,6 +14,7 @@ from typing import Any
 from minik8s.apimachinery.schema import formats
 from minik8s.apimachinery.schema.definitions import Field, Schema
 from minik8s.apimachinery.schema.path import Path, format_paths
+from minik8s.componentbase.preemption import checkpoint
 
 
 class DecodeError(Exception):
@@ -96,6 +97,7 @@ def unknown_fields(schema: Schema, value: Any) -> list[str]:
 
 
 def _unknown_paths(schema: Schema, value: Any, path: Path) -> Iterator[Path]:
+    checkpoint()
     if schema.kind == "any" and schema.element is not None:
         schema = schema.element
     if schema.kind == "object" and isinstance(value, dict):
@@ -121,6 +123,7 @@ def _decode(schema: Schema, value: Any, findings: _Findings) -> Any:
 
 
 def _object(schema: Schema, value: Any, findings: _Findings) -> Any:
+    checkpoint()
     if type(value) is not dict:
         raise _Mismatch(_json_type(value), schema.go, schema.kind)
     decoded: dict[str, Any] = {}

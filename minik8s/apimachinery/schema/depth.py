@@ -8,6 +8,8 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase.preemption import checkpoint
+
 MAX_DEPTH = 200
 TOO_DEEP = "exceeded max depth"
 #: orjson encodes this many levels and no more.
@@ -26,6 +28,7 @@ def too_many(value: Any, text: bytes | None = None) -> bool:
     count = 0
     pending = [value]
     while pending and count <= MAX_OBJECTS:
+        checkpoint()
         item = pending.pop()
         if type(item) is dict:
             count += 1

@@ -34,8 +34,8 @@ def test_budget_stops_an_expensive_expression_early(expression: str) -> None:
     tracemalloc.start()
     try:
         with pytest.raises(OutOfBudget, match="operation cancelled: actual cost limit exceeded"):
-            program.evaluate({"self": LARGE}, Budget())
-        assert tracemalloc.get_traced_memory()[1] < 30_000_000
+            program.evaluate({"self": LARGE}, Budget(20_000))
+        assert tracemalloc.get_traced_memory()[1] < 6_000_000
     finally:
         tracemalloc.stop()
 
@@ -52,3 +52,39 @@ def test_expressions_share_one_cost_budget() -> None:
 def test_parser_rejects_huge_or_deeply_nested_expressions(expression: str) -> None:
     with pytest.raises(CompileError):
         Program(expression, {"self": "dyn"})
+
+
+@pytest.mark.parametrize(
+    ("expression", "cost"),
+    [
+        ("self.name == 'abc'", 3),
+        ("self.name in ['a', 'b', 'c']", 2),
+        ("self.name.matches('^[a-z]+$')", 4),
+        ("self.items == self.items", 5),
+        ("self.items.all(x, true)", 9),
+        ("isIP(self.name)", 3),
+        ("duration('1s') < duration('2s')", 1),
+        ("self.name in {'a': [1], 'b': [2]}", 3),
+    ],
+)
+def test_cost_is_in_upstreams_units(expression: str, cost: int) -> None:
+    budget = Budget()
+    Program(expression, {"self": "dyn"}).evaluate({"self": {"name": "abc", "items": [{"a": 1}, {"a": 2}]}}, budget)
+    assert REQUEST_LIMIT - budget.left == cost
+
+
+def test_one_expression_may_cost_a_million_and_a_request_ten_million() -> None:
+    search = Program("s.contains(part)", {"s": "string", "part": "string"})
+    affordable = {"s": "a" * 9990, "part": "a" * 10_000}
+    budget = Budget()
+    with pytest.raises(OutOfBudget):
+        search.evaluate({"s": "a" * 10_000, "part": "a" * 10_000}, budget)
+    for _ in range(9):
+        search.evaluate(affordable, budget)
+    with pytest.raises(OutOfBudget):
+        search.evaluate(affordable, budget)
+
+
+def test_work_that_upstream_hardly_charges_for_is_bounded_too() -> None:
+    with pytest.raises(OutOfBudget):
+        Program("self.s.replace('', self.s)", {"self": "dyn"}).evaluate({"self": LARGE}, Budget())

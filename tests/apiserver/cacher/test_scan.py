@@ -10,6 +10,7 @@ from minik8s.apiserver.cacher import scan as scanning
 from minik8s.apiserver.cacher.index import LABELS, NODE_NAME
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
 from tests.apiserver.cacher.filled import Pods, on_node, with_app
+from tests.apiserver.test_timeslice import CHECKPOINTS_A_SLICE, count_time
 
 QUERIES = {
     "all": Query("", None),
@@ -32,6 +33,7 @@ def disturb(cache, rng):
 async def test_pages_show_one_revision_while_objects_change(query, monkeypatch):
     for name, value in (("_DECODED_SLICE", 5), ("_PLAIN_SLICE", 3), ("_INDEX_THRESHOLD", 0)):
         monkeypatch.setattr(scanning, name, value)
+    count_time(monkeypatch)
     cache, rng = Pods(), random.Random(2)
 
     async def keep_disturbing():
@@ -73,14 +75,16 @@ async def test_a_list_by_label_decodes_only_the_matching_pods_once_it_is_indexed
     assert len(page.entries) == cache.decoded == 60
 
 
-async def test_a_list_without_an_index_yields_to_other_tasks():
+async def test_a_list_without_an_index_yields_to_other_tasks(monkeypatch):
+    count_time(monkeypatch)
     cache, slices = Pods(3000), []
     listing = asyncio.create_task(scan(cache, cache.revision, Query("", lambda attributes: False), "", 10))
     while not listing.done():
         before = cache.decoded
         await asyncio.sleep(0)
         slices.append(cache.decoded - before)
-    assert (sum(slices), max(slices)) == (3000, 250)
+    assert sum(slices) == 3000
+    assert max(slices) <= CHECKPOINTS_A_SLICE + 1
 
 
 async def test_a_revision_that_has_left_the_history_is_not_served(monkeypatch):

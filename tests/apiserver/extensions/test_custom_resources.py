@@ -345,3 +345,25 @@ async def test_a_quota_counts_custom_resources(api: Api, namespace: str, define:
     await api.synced(quotas)
     await api.create(here, instance(crd))
     assert "exceeded quota: q" in (await api.create(here, instance(crd, "second"), 403))["message"]
+
+
+@pytest.mark.parametrize("at", ["v1", "v2"])
+async def test_writes_answer_with_the_default_status_that_a_read_gives(api: Api, define: Define, at: str) -> None:
+    status = {**SCHEMA["properties"]["status"], "default": {"replicas": 0}}
+    defaulting = {"type": "object", "properties": {"spec": SPEC, "status": status}}
+    stored = version("v1", defaulting, subresources={"status": {}})
+    other = version("v2", storage=False, subresources={"status": {}})
+    crd = definition("crontabs", "CronTab", stored, other, scope="Cluster")
+    await define(crd)
+    path = f"/apis/{crd['spec']['group']}/{at}/crontabs"
+    obj = instance(crd, at=at, when="x" * 200_000)  # large enough for the writer to prepare the cache's entry
+    apply = {"headers": {"content-type": "application/apply-patch+yaml"}}
+
+    answers = [
+        await api.create(path, obj, dryRun="All"),
+        await api.call("PATCH", f"{path}/mine?fieldManager=test&dryRun=All", obj, **apply),
+        await api.create(path, obj),
+        await api.patch(f"{path}/mine/status", {"status": None}),
+    ]
+    assert [answer.get("status") for answer in answers] == [{"replicas": 0}] * 4
+    assert answers[-1] == await api.get(f"{path}/mine")

@@ -160,16 +160,23 @@ def test_cel_violations_in_unchanged_values_are_ignored_on_update() -> None:
 def test_cel_evaluation_of_a_large_object_stops_at_the_cost_budget() -> None:
     tags: Object = {"type": "array", "items": {"type": "string"}}
     tags["x-kubernetes-validations"] = [rule("self.all(a, self.exists_one(b, a == b))"), rule("true")]
-    obj = {"spec": {"tags": [str(i) for i in range(10_000)]}}
+    obj = {"spec": {"tags": [f"{i:0200}" for i in range(1000)]}}
     assert told(schema({"type": "object", "properties": {"tags": tags}}), obj) == [
         """spec.tags: Invalid value: "array": 'operation cancelled: actual cost limit exceeded': no further validation """
         "rules will be run due to call cost exceeds limit for rule: self.all(a, self.exists_one(b, a == b))"
     ]
 
 
+def test_a_pairwise_rule_accepts_as_many_items_as_real_schemas_allow() -> None:
+    hosts: Object = {"type": "array", "items": {"type": "string"}}
+    hosts["x-kubernetes-validations"] = [rule("self.all(a, self.exists_one(b, a == b))")]
+    obj = {"spec": {"hosts": [f"{i:0253}" for i in range(128)]}}
+    assert told(schema({"type": "object", "properties": {"hosts": hosts}}), obj) == []
+
+
 def test_no_rule_is_named_when_many_cheap_ones_exhaust_the_cost_budget() -> None:
-    tag = {"type": "string", "x-kubernetes-validations": [rule("self.size() > 0 && self != 'a' && self != 'b'")]}
-    obj = {"spec": {"tags": [str(i) for i in range(50_000)]}}
+    tag = {"type": "string", "x-kubernetes-validations": [rule("self.contains(self)")]}
+    obj = {"spec": {"tags": ["a" * 1000] * 1001}}
     [error] = told(schema({"type": "object", "properties": {"tags": {"type": "array", "items": tag}}}), obj)
     assert error.endswith("running out of cost budget, no further validation rules will be run")
 

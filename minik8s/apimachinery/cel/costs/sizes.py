@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.cel.schemas import as_resource
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.preemption import checkpoint
 
 MAX_REQUEST: Final = 3 * 1024 * 1024
 _MAX_STRING_LENGTH: Final = MAX_REQUEST - 2
@@ -51,6 +52,7 @@ _FORMATS: Final = {"duration": Shape(32, 3), "date": Shape(12, 12), "date-time":
 
 def shape(schema: Object) -> Shape | None:
     """Compute the size limits of a schema. Return None for types that CEL cannot access."""
+    checkpoint()
     if schema.get("x-kubernetes-int-or-string"):
         return Shape(_max_string_length(schema), 1)
     if schema.get("x-kubernetes-embedded-resource"):

@@ -1,5 +1,6 @@
 """A checked AST together with the types and overloads that the type checker resolved for each node."""
 
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from minik8s.apimachinery.cel.environment import Checked
@@ -61,6 +62,7 @@ class Type(NamedTuple):
 ANY: Final = Type()
 
 
+@lru_cache(64)
 def _decode_type(data: bytes) -> Type:
     """Decode a serialized ``cel.expr.Type``."""
     kinds = fields(data)  # a oneof: at most one field is set

@@ -6,7 +6,7 @@ As upstream, a check is so expensive that an expression can make only a few.
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
-from minik8s.apimachinery.cel.errors import REQUEST_LIMIT, Budget, Failure
+from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import named
 from minik8s.apimachinery.names import dns1123_label, dns1123_subdomain
@@ -18,8 +18,8 @@ _PATH = _TYPE + "PathCheck"
 _GROUP = _TYPE + "GroupCheck"
 _RESOURCE = _TYPE + "ResourceCheck"
 _DECISION = _TYPE + "Decision"
-#: Upstream's budget allows 28 checks.
-_CHECK_COST = REQUEST_LIMIT // 28
+#: As upstream: an expression can afford two checks.
+_CHECK_COST = 350_000
 
 
 #: Authorization attributes: ``verb``, ``group``, ``resource``, ``subresource``, ``namespace``, ``name``,

@@ -69,6 +69,6 @@ def format_by_name(name: str) -> Optional:
 
 @formats(f"({_FORMAT}).validate(string) -> optional_type<list<string>>", metered=True, base_cost=15)
 def validate(budget: Budget, named_format: Format, text: str) -> Optional:
-    budget.spend_scan(len(text), 20)
+    budget.spend_scan(len(text) + 1, 8)
     problems = named_format.problems(text)
     return Optional(problems) if problems else NONE

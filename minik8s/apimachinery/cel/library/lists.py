@@ -6,6 +6,7 @@ from typing import Any
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD, Duration, UInt, equal, integer, unsigned
+from minik8s.componentbase.preemption import checkpoint, checkpointed
 
 lists = Library()
 sets = Library()
@@ -15,6 +16,7 @@ _COMPARABLE = ("int", "uint", "double", "bool", "duration", "timestamp", "string
 
 def _is_less(left: Any, right: Any) -> bool:
     """Report whether ``left`` is less than ``right``. Raises Failure if they are not comparable."""
+    checkpoint()
     kinds = {type(left), type(right)}
     if isinstance(left, list) or (len(kinds) > 1 and not kinds <= {int, UInt, float}):
         raise Failure(NO_SUCH_OVERLOAD)
@@ -25,8 +27,8 @@ def _is_less(left: Any, right: Any) -> bool:
 
 
 def _charge_scan(budget: Budget, values: list[Any]) -> None:
-    budget.spend(1 + len(values))
-    budget.spend_scan(sum(len(value) for value in values if isinstance(value, str | bytes)))
+    budget._work(len(values))
+    budget.spend(sum(len(value) // 10 if isinstance(value, str | bytes) else 1 for value in checkpointed(values)))
 
 
 @lists(*(f"(list<{kind}>).isSorted() -> bool" for kind in _COMPARABLE), metered=True)
@@ -87,6 +89,10 @@ def last_index_of(budget: Budget, values: list[Any], wanted: Any) -> int:
 
 def _contains_all(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     budget.spend(1 + len(values) * len(others))
+    return _is_superset(budget, values, others)
+
+
+def _is_superset(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     return all(any(equal(budget, value, other) for value in values) for other in others)
 
 
@@ -95,7 +101,8 @@ sets.add("sets.contains(list<dyn>, list<dyn>) -> bool", _contains_all, metered=T
 
 @sets("sets.equivalent(list<dyn>, list<dyn>) -> bool", metered=True, base_cost=8)
 def equivalent(budget: Budget, values: list[Any], others: list[Any]) -> bool:
-    return _contains_all(budget, values, others) and _contains_all(budget, others, values)
+    budget.spend(1 + 2 * len(values) * len(others))
+    return _is_superset(budget, values, others) and _is_superset(budget, others, values)
 
 
 @sets("sets.intersects(list<dyn>, list<dyn>) -> bool", metered=True, base_cost=8)

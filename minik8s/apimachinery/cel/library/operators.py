@@ -22,9 +22,11 @@ from minik8s.apimachinery.cel.values import (
     type_name,
     unsigned,
 )
+from minik8s.componentbase.preemption import checkpointed
 
 operators = Library()
 
+_SIZED = (str, bytes, list, dict)
 _INTEGER_TYPES = (("int", integer), ("uint", unsigned))
 
 
@@ -79,9 +81,13 @@ def divide(a: float, b: float) -> float:
     metered=True,
 )
 def join(budget: Budget, a: Any, b: Any) -> Any:
-    budget.spend_scan(len(a) + len(b))
+    if isinstance(a, list):
+        budget.spend(1)
+        budget._work(len(a) + len(b))
+    else:
+        budget.spend_scan(len(a) + len(b))
     if type(a) is UnorderedList:
-        budget.spend(UNORDERED_ITEM_COST * (len(a) + len(b)))
+        budget._work(UNORDERED_ITEM_COST * (len(a) + len(b)))
         return a.joined(b)
     return a + b
 
@@ -137,12 +143,28 @@ def _with_cost(compare: Callable[[Any, Any], bool]) -> Callable[[Budget, Any, An
 
 _register_comparisons()
 
-operators.add("_==_(dyn, dyn) -> bool", equal, metered=True)
+
+@operators("_==_(int, int) -> bool", "_==_(bool, bool) -> bool")
+def _equal_scalars(a: int, b: int) -> bool:
+    return a == b
+
+
+@operators("_==_(string, string) -> bool", metered=True)
+def _equal_strings(budget: Budget, a: str, b: str) -> bool:
+    budget.spend((min(len(a), len(b)) + 9) // 10)
+    return a == b
+
+
+@operators("_==_(dyn, dyn) -> bool", metered=True)
+def _equal(budget: Budget, a: Any, b: Any) -> bool:
+    are_sized = isinstance(a, _SIZED) and isinstance(b, _SIZED)
+    budget.spend_scan(min(len(a), len(b)) if are_sized else 1)
+    return equal(budget, a, b)
 
 
 @operators("_!=_(dyn, dyn) -> bool", metered=True)
 def not_equal(budget: Budget, a: Any, b: Any) -> bool:
-    return not equal(budget, a, b)
+    return not _equal(budget, a, b)
 
 
 @operators("@in(dyn, list<dyn>) -> bool", metered=True)
@@ -208,7 +230,8 @@ def insert(values: dict[Any, Any], key: Any, value: Any) -> dict[Any, Any]:
 
 @operators("cel.@mapInsert(map<dyn,dyn>, map<dyn,dyn>) -> map<dyn,dyn>", metered=True)
 def insert_all(budget: Budget, values: dict[Any, Any], more: dict[Any, Any]) -> dict[Any, Any]:
-    budget.spend(len(more))
-    for key, value in more.items():
+    budget.spend(1)
+    budget._work(len(more))
+    for key, value in checkpointed(more.items()):
         insert(values, key, value)
     return values

@@ -10,16 +10,17 @@ from minik8s.componentbase import optional
 
 regex = Library()
 
-#: The fixed overhead of a call into RE2, which is higher than upstream's.
-_CALL_COST = 20
-_MATCH_COST = 15
+#: The steps of work in a call into RE2, and in each match that it returns.
+_CALL_STEPS = 5
+_MATCH_STEPS = 10
 
 
 def compiled(budget: Budget, text: str, pattern: str) -> Any:
     """Compile a pattern and charge for a match as upstream does, by the product of the text and pattern lengths."""
     text_cost = math.ceil((len(text) + 1) / 10)
     pattern_cost = max(1, math.ceil(len(pattern) / 4))
-    budget.spend(_CALL_COST + text_cost * pattern_cost)
+    budget._work(_CALL_STEPS)
+    budget.spend(text_cost * pattern_cost)
     return _compile(pattern)
 
 
@@ -58,6 +59,6 @@ def find_some(budget: Budget, text: str, pattern: str, limit: int) -> list[str]:
     for match in compiled(budget, text, pattern).finditer(text):
         if len(matches) == limit:
             break
-        budget.spend(_MATCH_COST)
+        budget._work(_MATCH_STEPS)
         matches.append(match[0])
     return matches

@@ -5,6 +5,7 @@ from typing import Any, Final
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD, Duration, Timestamp, UInt, equal
+from minik8s.componentbase.preemption import checkpointed
 
 sequences = Library()
 
@@ -44,7 +45,7 @@ def flatten(budget: Budget, values: list[Any], depth: int = 1) -> list[Any]:
         raise Failure("level must be non-negative")
     budget.spend(1 + len(values))
     flattened: list[Any] = []
-    for value in values:
+    for value in checkpointed(values):
         flattened += flatten(budget, value, depth - 1) if depth and isinstance(value, list) else [value]
     return flattened
 
@@ -80,5 +81,5 @@ def sort_by_keys(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any
         raise Failure("list elements must have the same type")
     passes = len(keys).bit_length()
     budget.spend(len(keys) * passes)
-    budget.spend_scan(sum(len(key) for key in keys if isinstance(key, str | bytes)), passes)
+    budget._work(sum(len(key) for key in keys if isinstance(key, str | bytes)) // 10)
     return [values[index] for index in sorted(range(len(keys)), key=keys.__getitem__)]

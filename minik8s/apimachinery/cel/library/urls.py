@@ -80,5 +80,6 @@ urls.add(f"({_URL}).getEscapedPath() -> string", lambda url: url.path)
 
 @urls(f"({_URL}).getQuery() -> map<string,list<string>>", metered=True, base_cost=20)
 def get_query(budget: Budget, url: Url) -> dict[str, list[str]]:
-    budget.spend_scan(len(url.query), 2)
+    budget.spend(1)
+    budget._work(len(url.query) // 5)
     return parse_qs(url.query, keep_blank_values=True)

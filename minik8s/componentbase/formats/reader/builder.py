@@ -12,6 +12,7 @@ from yaml import AliasEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, Se
 from minik8s.componentbase.formats.reader.events import Events
 from minik8s.componentbase.formats.reader.scalars import TAG, Dialect, json_key, json_number, resolve_tagged
 from minik8s.componentbase.formats.reader.source import MAX_DEPTH, TOO_DEEP, Limits
+from minik8s.componentbase.preemption import checkpoint
 
 #: go-yaml lets 99% of a document's nodes come from aliases up to the first size, and 10% from the second on.
 _SMALL_DOCUMENT = 400_000
@@ -71,6 +72,7 @@ class Builder:
         return value, self._duplicates
 
     def _value(self, event: Any, depth: int) -> Any:
+        checkpoint()
         value = self._node(event, depth, self._dialect.value)
         if type(value) is not float:
             return value
@@ -216,6 +218,7 @@ def _is_merge(event: Any) -> bool:
 
 def unshared(value: Any) -> Any:
     """Deep-copy a value so that no list or mapping is shared between two places."""
+    checkpoint()
     if type(value) is dict:
         return {key: unshared(item) for key, item in value.items()}
     return [unshared(item) for item in value] if type(value) is list else value

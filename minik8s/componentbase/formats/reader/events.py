@@ -9,6 +9,7 @@ from typing import Any
 import yaml
 
 from minik8s.componentbase.formats.reader.source import TOO_DEEP, ReadError
+from minik8s.componentbase.preemption import checkpointed
 
 #: The parser compares every tag directive with all the others.
 MAX_TAG_DIRECTIVES = 100
@@ -18,7 +19,7 @@ MAX_TAG_DIRECTIVES = 100
 # noncharacter first.
 _BACKSLASH = "\ufdd0"
 _COLON = "\ufdd1"
-_DIFFERS = re.compile(r"\\['/]|:[,\[\]{}]")
+_DIFFERENCES = (re.compile(r"\\['/]"), re.compile(r":[,\[\]{}]"))  # two searches are faster than one for either
 _ESCAPE = re.compile(r"\\(?:\\|(?=['/]))")
 _FLOW_COLON = re.compile(r""":(?=[,\[\]{}])(?:(?<=[^\s"'\[\]{},]:)|(?<=[^\s"'\[\]{},] :))""")
 _CONTROL = "[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
@@ -52,7 +53,8 @@ class Events:
         self.first_line = first_line
         if text.count("%TAG") > MAX_TAG_DIRECTIVES and len(re.findall(r"(?<![ -~])%TAG", text)) > MAX_TAG_DIRECTIVES:
             raise ReadError(source, first_line, f"too many tag directives (the limit is {MAX_TAG_DIRECTIVES})")
-        masked = bool(_DIFFERS.search(text)) and _BACKSLASH not in text and _COLON not in text
+        differs = any(pattern.search(text) for pattern in checkpointed(_DIFFERENCES))
+        masked = differs and _BACKSLASH not in text and _COLON not in text
         if masked:
             text = _mask(text)
         try:

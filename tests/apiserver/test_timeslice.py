@@ -1,0 +1,174 @@
+"""Long work runs in time slices: fairly among users, cancellably, and not at all in a simulated world."""
+
+import asyncio
+import contextvars
+import itertools
+from types import SimpleNamespace
+
+import orjson
+import pytest
+
+from minik8s.apimachinery.cel import Budget, Program
+from minik8s.apimachinery.resources import lookup
+from minik8s.apimachinery.schema import parse_yaml, read_object
+from minik8s.apiserver import _timeslice
+from minik8s.apiserver._compression import gzipped
+from minik8s.apiserver._timeslice import Account, ClientGone, sliced
+from minik8s.apiserver.extensions.schema import Structural, check
+from minik8s.apiserver.metrics import Metrics
+from minik8s.apiserver.protobuf import decode_body
+from minik8s.apiserver.protobuf.encode import encode_body
+from minik8s.apiserver.user import User
+from minik8s.componentbase import preemption
+from minik8s.componentbase.formats import yamlwriter
+from minik8s.componentbase.preemption import checkpoint, checkpointed, uninterrupted
+from minik8s.componentbase.world import World, enter
+
+CHECKPOINTS_A_SLICE = 10
+
+
+def count_time(monkeypatch):
+    """Make time pass by one at each reading of the clock, so that a slice lasts a fixed number of checkpoints."""
+    clock = itertools.count().__next__
+    monkeypatch.setattr(preemption, "monotonic", clock)
+    monkeypatch.setattr(_timeslice, "monotonic", clock)
+    monkeypatch.setattr(_timeslice, "SLICE_SECONDS", CHECKPOINTS_A_SLICE)
+    monkeypatch.setattr(_timeslice._BACKGROUND, "used", 0.0)
+
+
+@pytest.fixture(autouse=True)
+def counted_time(monkeypatch):
+    count_time(monkeypatch)
+
+
+async def as_request(work, user="alice", is_closing=lambda: False):
+    connection = SimpleNamespace(transport=SimpleNamespace(is_closing=is_closing))
+    Account().open(SimpleNamespace(user=User(user), scope={"connection": connection}))
+    return await work
+
+
+async def yields_of(work):
+    """Return how many iterations of the event loop pass while the work waits."""
+    task = asyncio.create_task(work)
+    iterations = -1
+    while not task.done():
+        await asyncio.sleep(0)
+        iterations += 1
+    task.result()
+    return iterations
+
+
+def total(count):
+    return sum(checkpointed(range(count)))
+
+
+async def test_short_work_does_not_yield_and_long_work_does():
+    assert await yields_of(sliced(total, 3)) == 0
+    assert await yields_of(sliced(total, 1000)) >= 1000 // CHECKPOINTS_A_SLICE
+    assert await sliced(total, count=1000) == 499_500
+
+
+async def test_many_short_calls_of_one_request_add_up():
+    async def calls():
+        for _ in range(100):
+            await sliced(len, "")
+
+    assert await yields_of(as_request(calls())) >= 100 // CHECKPOINTS_A_SLICE
+
+
+async def test_work_does_not_yield_in_an_uninterrupted_block_or_a_simulated_world():
+    async def simulated():
+        enter(World())
+        await sliced(total, 1000)
+
+    assert await yields_of(simulated()) == 0
+    assert await yields_of(sliced(uninterrupted()(total), 1000)) == 0
+
+
+async def test_an_error_reaches_the_caller_and_later_calls_work():
+    with pytest.raises(ZeroDivisionError):
+        await sliced(lambda: total(100) / 0)
+    assert await sliced(total, 3) == 3
+
+
+async def test_interleaved_work_sees_its_own_context():
+    variable = contextvars.ContextVar("variable")
+
+    async def seen(value):
+        variable.set(value)
+        return await sliced(lambda: {variable.get() for _ in checkpointed(range(100))})
+
+    assert await asyncio.gather(seen("a"), seen("b")) == [{"a"}, {"b"}]
+
+
+async def test_a_user_with_many_requests_gets_no_more_turns_than_one_with_a_single_request():
+    steps = []
+
+    def work(user):
+        for _ in checkpointed(range(500)):
+            steps.append(user)
+
+    await asyncio.gather(*(as_request(sliced(work, user), user) for user in ["greedy"] * 10 + ["modest"]))
+    assert "modest" not in steps[1200:]
+
+
+@pytest.mark.parametrize("error", [ClientGone, asyncio.CancelledError])
+async def test_a_disconnect_or_a_cancellation_unwinds_the_work(error):
+    unwound = asyncio.Event()
+
+    def endless():
+        try:
+            while True:
+                checkpoint()
+        finally:
+            unwound.set()
+
+    task = asyncio.create_task(as_request(sliced(endless), is_closing=lambda: error is ClientGone))
+    await asyncio.sleep(0)
+    if error is not ClientGone:
+        task.cancel()
+    with pytest.raises(error):
+        await task
+    assert unwound.is_set()
+    assert await sliced(total, 100) == 4950
+
+
+async def test_a_task_that_a_request_started_survives_the_disconnect():
+    async def start():
+        return await asyncio.create_task(sliced(total, 100))
+
+    assert await as_request(start(), is_closing=lambda: True) == 4950
+
+
+SIZE = 200
+ITEMS = [{"name": f"c{number}"} for number in range(SIZE)]
+POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {}, "spec": {"containers": ITEMS}}
+ITEM_SCHEMA = {"type": "object", "properties": {"name": {"type": "string"}}}
+LIST_SCHEMA = {"type": "object", "properties": {"spec": {"type": "array", "items": ITEM_SCHEMA}}}
+
+
+def busy_metrics():
+    metrics = Metrics()
+    for item in ITEMS:
+        metrics.observe(("", item["name"], "cluster", "", "LIST", "v1"), 200, 0.1)
+    return metrics
+
+
+LONG_CALLS = {
+    "decode JSON": lambda: (read_object, orjson.dumps(POD), lookup("", "v1", "pods")),
+    "decode YAML": lambda: (parse_yaml, orjson.dumps(POD)),
+    "decode protobuf": lambda: (decode_body, encode_body(POD)),
+    "encode YAML": lambda: (yamlwriter.dump, POD),
+    "encode protobuf": lambda: (encode_body, POD),
+    "gzip": lambda: (gzipped, bytes(SIZE << 15)),
+    "check a schema": lambda: (check, {"type": "object", "properties": {i["name"]: ITEM_SCHEMA for i in ITEMS}}, "s"),
+    "prune": lambda: (Structural(LIST_SCHEMA).prune, {"spec": ITEMS}),
+    "validate": lambda: (Structural(LIST_SCHEMA).validate, {"spec": ITEMS}),
+    "CEL": lambda: (Program("self.all(x, true)", {"self": "dyn"}).evaluate, {"self": ITEMS}, Budget()),
+    "metrics": lambda: (busy_metrics().render,),
+}
+
+
+@pytest.mark.parametrize("name", LONG_CALLS)
+async def test_work_that_grows_with_its_input_has_checkpoints(name):
+    assert await yields_of(sliced(*LONG_CALLS[name]())) >= SIZE // CHECKPOINTS_A_SLICE
