@@ -1,7 +1,14 @@
+from unittest.mock import AsyncMock
+
+import pytest
+
 from minik8s.controllers import replicaset
 from minik8s.controllers.expectations import TIMEOUT, ControllerExpectations
+from minik8s.controllers.loop import Context
+from minik8s.controllers.options import Options
 from minik8s.controllers.podindex import Pod
-from tests.controllers.objects import NOW, pod, replica_set
+from minik8s.kubeclient import Client, Config, InformerFactory
+from tests.controllers.objects import NOW, pod, replica_set, stamp
 
 
 def test_surplus_is_active_minus_desired_pods_capped_at_the_burst() -> None:
@@ -60,3 +67,26 @@ def test_an_expectation_that_never_comes_true_expires() -> None:
     expected.expect_creations("shop/web", 1)
     now = TIMEOUT + 1
     assert expected.satisfied("shop/web")
+
+
+@pytest.mark.parametrize(
+    ("pods", "is_deleting", "created", "deleted"),
+    [(2, False, [1], []), (3, False, [], []), (4, False, [], [1]), (2, True, [], []), (4, True, [], [])],
+)
+async def test_a_set_is_scaled_once_unless_it_is_being_deleted(pods, is_deleting, created, deleted):
+    async with Client(Config("https://nowhere")) as client:
+        controller = replicaset.ReplicaSetController(Context(client, InformerFactory(client), Options()))
+        controller.api = AsyncMock()
+        controller.control = AsyncMock(**{"create_many.return_value": (1, None), "delete_many.return_value": None})
+        owner = replica_set(replicas=3)
+        if is_deleting:
+            owner["metadata"]["deletionTimestamp"] = stamp(1)
+        controller.sets._apply("ADDED", owner)
+        for number in range(pods):
+            controller.pods.informer._apply("ADDED", pod(f"web-{number}", owner=owner))
+
+        for _ in range(2):  # the cache does not show the first sync's writes
+            await controller.reconcile("shop/web-abc")
+        assert [call.args[2] for call in controller.control.create_many.mock_calls] == created
+        assert [len(call.args[1]) for call in controller.control.delete_many.mock_calls] == deleted
+        assert controller.api.update_status.call_args.args[0]["status"]["replicas"] == pods

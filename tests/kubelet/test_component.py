@@ -10,6 +10,8 @@ from minik8s.kubeclient.rest import MERGE_PATCH
 from minik8s.kubelet.cri.api import ContainerState, SandboxState
 from tests.kubelet.conftest import Node, condition, state
 
+pytestmark = pytest.mark.linux
+
 
 def sidecar(**fields: Any) -> Object:
     return {"name": "side", "image": "busybox:1", "restartPolicy": "Always", **fields}

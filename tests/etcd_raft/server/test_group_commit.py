@@ -19,6 +19,8 @@ from minik8s.etcd_raft.server.node import Fatal
 from tests.ports import free_ports
 from tests.waiting import eventually_async
 
+pytestmark = pytest.mark.linux
+
 
 class Disk:
     """A fake disk whose syncs block until the test releases them."""
