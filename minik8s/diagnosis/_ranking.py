@@ -166,7 +166,7 @@ class Ranking:
         """Return what may explain an effect, the most convincing first, and of those the nearest."""
         own = [o for o in self._observed[effect.vertex] if o.rule.role is Role.CAUSE and not o.rule.is_effect]
         _, *vertices = self._graph.dependencies(effect.vertex)
-        deeper = list(chain.from_iterable(map(self._observed.__getitem__, vertices)))
+        deeper = [o for vertex in vertices for o in self._observed[vertex] if not o.follows(effect)]
         causes = [o for o in (*own, *deeper) if o.rule.role is Role.CAUSE and not o.rule.is_proximate]
         effects = sorted((o for o in deeper if o.rule.is_effect), key=lambda o: o.finding.reason in _STARTING)
 
@@ -215,15 +215,15 @@ class Ranking:
         reach = {
             top.ref: self._graph.dependencies(top) for top in self._graph.roots if self._groups and not self._subject
         }
+        ended = [observation for observation in self._all if observation.values.get("until")]
         findings = []
         for root, *effects in sorted(self._groups.values(), key=lambda group: self._order(group, needed)):
             finding = self._placed(root)
             if refined := next((each for each in effects if root.rule.refines and each.vertex is root.vertex), None):
                 finding = _merged(self._placed(refined), finding)
             vertices = [each.vertex for each in self._same[_identity(root)]]
-            tops = [
-                ref for ref, below in reach.items() if ref not in finding.path and any(v in below for v in vertices)
-            ]
+            omitted = {*finding.path, *(ref for each in ended if root.follows(each) for ref in self._path(each))}
+            tops = [ref for ref, below in reach.items() if ref not in omitted and any(v in below for v in vertices)]
             findings.append(replace(finding, affects=tuple(dict.fromkeys((*finding.affects, *tops)))))
             listed = {_identity(each): each for each in effects if each is not refined and not each.rule.is_echo}
             for symptom in map(self._placed, sorted(listed.values(), key=self._distance)):

@@ -10,6 +10,7 @@ from minik8s.apimachinery import hollow, meta, resources, selectors
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._sockets import Sockets
 from minik8s.diagnosis.model import Ref
+from minik8s.diagnosis.records import Record, parse
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError
 
@@ -20,6 +21,7 @@ _T = TypeVar("_T")
 
 _LOG_LINES = 10
 _LOG_LINE_LENGTH = 300
+_RECORD_LENGTH = 8000
 _LOG_BYTES = 4 << 20
 #: Logs and sockets come from the node, which may be what is broken.
 _NODE_TIMEOUT = 5.0
@@ -147,20 +149,25 @@ class Reader:
         self, pod: Object, container: str, count: int, *, previous: bool = False, seconds: int = 0
     ) -> tuple[str, ...]:
         """Return up to ``count`` lines from the end of a container's log; with ``seconds``, none that is older."""
+        lines = await self._log(pod, container, count, previous, sinceSeconds=seconds or "")
+        return tuple(line if len(line) <= _LOG_LINE_LENGTH else f"{line[:_LOG_LINE_LENGTH]}..." for line in lines)
+
+    async def records(self, pod: Object, container: str, count: int, *, previous: bool = False) -> list[Record]:
+        """Return the records in the last ``count`` lines of a container's log."""
+        lines = await self._log(pod, container, count, previous, timestamps="true")
+        return parse(line[:_RECORD_LENGTH] for line in lines)
+
+    async def _log(self, pod: Object, container: str, count: int, previous: bool, **params: Any) -> list[str]:
         what = f"the log of {Ref.from_object(pod)}"
         if why := self._silent.get(pod["spec"].get("nodeName", "")):
             self.record_failure(what, why)
-            return ()
+            return []
         path = self.client.resource("v1", "pods").path(meta.namespace(pod), meta.name(pod), "log")
-        params = {"container": container, "tailLines": count, "limitBytes": _LOG_BYTES}
-        params |= {"previous": "true" if previous else "", "sinceSeconds": seconds or ""}
-
-        async def read() -> tuple[str, ...]:
-            response = await self._attempt(what, self.client.request("GET", path, params=params, timeout=_NODE_TIMEOUT))
-            lines = response.content.decode(errors="replace").splitlines()[-count:] if response else []
-            return tuple(line if len(line) <= _LOG_LINE_LENGTH else f"{line[:_LOG_LINE_LENGTH]}..." for line in lines)
-
-        return await self.once((path, *params.values()), read)
+        params |= {"container": container, "tailLines": count, "limitBytes": _LOG_BYTES}
+        params["previous"] = "true" if previous else ""
+        read = functools.partial(self.client.request, "GET", path, params=params, timeout=_NODE_TIMEOUT)
+        response = await self.once((path, *params.values()), lambda: self._attempt(what, read()))
+        return response.content.decode(errors="replace").splitlines()[-count:] if response else []
 
     async def sockets(self, pod: Object) -> Sockets | str:
         """Return a pod's sockets as its kubelet reports them, or else the reason why they are unknown."""

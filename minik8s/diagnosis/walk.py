@@ -114,6 +114,7 @@ async def trace_request(
             why = "the request does not get as far as a pod" if send else "--request sends one GET"
             answer["unchecked"] += (f"the application's answer: {why}",)
     has_failed = any(hop.state == "failed" for hop in answer["hops"])
+    has_failed |= any(finding.rule == "connection_fails" for finding in answer["findings"])
     state = "does not work" if has_failed else "passes every hop that was checked"
     return Diagnosis(subject, state + (f" from {Ref.from_object(source)}" if source else ""), **answer)
 

@@ -86,6 +86,23 @@ def with_password(word):
     return [client, server, secret("client", word=word), secret("server", word="hunter2")]
 
 
+def rotated(age):
+    """A client and a server with a volume, who share a password that was last changed ``age`` seconds ago."""
+    login = secret("login", word="hunter2")
+    login["metadata"]["managedFields"] = [{"time": ago(age), "fieldsV1": {"f:data": {"f:word": {}}}}]
+    password = env(PASSWORD=("secret", "login", "word"))
+    server = app("db", env=password, **mounting(persistentVolumeClaim={"claimName": "data"}))
+    return [crashed("authentication failed", env=password + env(DB_HOST="db")), server, login, claim("Bound")]
+
+
+def migration(ready_for, server_log=""):
+    """A pod that gave up on its server five seconds ago."""
+    state = {"ready": False, "state": ended()}
+    failed = pod("db: connection refused", state=state, status={"phase": "Failed"}, env=env(DB_HOST="db"))
+    ready = {"type": "Ready", "status": "True", "lastTransitionTime": ago(ready_for)}
+    return [failed, app("db", log=server_log, status={"conditions": [ready]})]
+
+
 def logging_in_as(user):
     client = crashed("password authentication failed", env=env(DB_HOST="db", DB_USER=user))
     return [client, app("db", log='DETAIL:  Role "geo" does not exist.', ports=[{"containerPort": 5432}])]
@@ -245,6 +262,13 @@ CASES = {
     "refuses_logins": (
         lambda port: pod("FATAL: password authentication failed", ports=[{"containerPort": port}]), 5432, 80,
         "passwords of its clients"),
+    "credential_in_volume": (rotated, 850, 900, "keeps the old credential"),
+    "ran_too_early": (migration, 2, 100, "create it again"),
+    "probe_host": (
+        lambda host: unready("statuscode: 400", f"Invalid host {host}"), "10.0.0.1:80", "db", "Add a Host header"),
+    "connection_fails": (
+        lambda error: ["http://shop.test/", ingress(), app(), Options(connection_error=error)], "refused", "",
+        "does not work"),
     "unknown_user": (logging_in_as, "geo", "rate", "the user in variable DB_USER does not exist"),
     "credential_differs": (with_password, "hunter3", "hunter2", "differs from the server's variable PASSWORD"),
     "credential_refused": (

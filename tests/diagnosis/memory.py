@@ -59,8 +59,10 @@ class Memory(Reader):
             tuple(Socket("TCP", "0.0.0.0", each) if isinstance(each, int) else Socket(*each) for each in sockets)
         )
 
-    async def log_tail(self, pod, container, count, *, previous=False, seconds=0):
-        return () if seconds and pod.get("is_quiet") else tuple(pod.get("log", "").splitlines())
+    async def _log(self, pod, container, count, previous, **params):
+        log = pod.get("log", "")
+        entries = [(1, log)] if isinstance(log, str) else log  # or texts with their ages
+        return [f"{ago(age)} {line}" for age, text in entries for line in text.splitlines()]
 
     async def counters(self, node):
         return {(meta.namespace(each), meta.name(each), "main"): each.get("counters", {}) for each in self.client}
@@ -73,7 +75,7 @@ def flat(objects):
     return [each for part in objects for each in flat(part)] if isinstance(objects, list | tuple) else [objects]
 
 
-def ask(*parts, code=200, resolves=("192.0.2.1",), **options):
+def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", **options):
     """Ask about the first part: an object, a URL, or a namespace by its name. The others are the cluster's objects."""
     question, *_ = parts = flat(parts)
     client = Objects(each for each in parts if isinstance(each, dict))
@@ -90,6 +92,7 @@ def ask(*parts, code=200, resolves=("192.0.2.1",), **options):
         mock.patch.object(store, "Reader", Memory),
         mock.patch.object(store, "current_world", return_value=SimpleNamespace(time=lambda: NOW)),
         mock.patch.object(requests, "_resolve", mock.AsyncMock(return_value=list(resolves))),
+        mock.patch.object(requests, "_connect", mock.AsyncMock(return_value=connection_error)),
         mock.patch.object(requests, "_get", mock.AsyncMock(return_value=code)),
     ):
         return asyncio.run(answer)

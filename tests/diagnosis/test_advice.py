@@ -133,3 +133,8 @@ def test_a_webhook_whose_certificate_is_not_trusted_points_at_its_ca_bundle(mess
 def test_a_variable_that_the_log_asks_for_is_the_cause_unless_it_is_set(variables, rule):
     log = "Error: the password is not specified.\nYou must specify DB_PASSWORD to a non-empty value."
     assert first_finding(crashed(log, env=variables)).rule == rule
+
+
+def test_an_error_of_the_scheduler_points_at_its_log():
+    status = {"phase": "Pending", "containerStatuses": [], **conditions(PodScheduled=(False, "SchedulerError", "bug"))}
+    assert first_finding(pod(status=status, spec={"nodeName": ""})).advice.endswith("mk8s logs scheduler")

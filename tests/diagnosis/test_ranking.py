@@ -120,7 +120,7 @@ HEALTHY = {
     ],
     "restarted once": pod(state={"restartCount": 1, "lastState": ended(lasted=100, since=20)}),
     "completed": pod(status={"phase": "Succeeded"}),
-    "an error that it has outlived": pod("ERROR no cache\nserving", extra={"is_quiet": True}),
+    "an error that it has outlived": pod("ERROR no cache\nserving"),
     "counters of errors": pod("done, errors=0 failed=0\n" * 9),
     "a worker that waits": pod("waiting for jobs\n" * 9),
     "a failure that it tolerates": pod("WARN cannot reach tracing, continuing\n" * 9, env=calls("tracing")),

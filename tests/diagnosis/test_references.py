@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from minik8s.diagnosis import Finding
 from minik8s.diagnosis._facts import certificates, logs
+from minik8s.diagnosis.records import parse
 from tests.diagnosis import memory
 from tests.diagnosis.objects import NOW, pod
 
@@ -58,8 +59,8 @@ def test_a_command_in_the_wording_alone_makes_no_link():
 
 def test_the_line_that_matters_is_shown_with_the_end_of_the_log():
     lines = ["INFO no errors so far", "FATAL: license expired", *(f"closing {number}" for number in range(500))]
-    assert logs.excerpt(lines) == ("FATAL: license expired", "...", *lines[-4:])
-    assert logs.excerpt(lines[2:]) == tuple(lines[-10:])
+    assert logs.excerpt(parse(lines)) == ("FATAL: license expired", "...", *lines[-4:])
+    assert logs.excerpt(parse(lines[2:])) == tuple(lines[-10:])
 
 
 @pytest.mark.parametrize(

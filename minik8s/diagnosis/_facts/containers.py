@@ -18,21 +18,20 @@ from minik8s.diagnosis._facts.store import Facts, ref_to
 from minik8s.diagnosis._sockets import Sockets
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import event_time
+from minik8s.diagnosis.records import Record, parse
 
 #: The kubelet resets a container's back-off after it has run this long.
 _STABLE_SECONDS = 600.0
 #: A restarted container counts as recovered once it has outlived its previous run by this long.
 _RECOVERED_SECONDS = 10.0
-#: What was logged longer ago is not happening now.
-RECENT_SECONDS = 60
 #: How much of the log is read, of a failing container and of a ready one.
 _FAILING_LINES = 5000
-_READY_LINES = 50
-#: An error from further back, unless it stands out, does not count: for a container that has ended, and a ready one.
-_FINAL_LINES = 15
-_LAST_LINES = 4
+_READY_LINES = 1000
+#: A failing container's error from further back does not count, unless it stands out.
+_FINAL_RECORDS = 15
 _MOST_LOGGED = 3
 _STARTING = (None, "ContainerCreating", "PodInitializing", "CrashLoopBackOff")
+_NEIGHBOURS = ("Service", "NetworkPolicy", "Deployment", "StatefulSet", "Job")
 _SIGNALLED = (137, 143)
 _FIRST_SIGNAL_CODE = 128
 #: The usual ports of SQL Server, MySQL, NATS, PostgreSQL, RabbitMQ, Redis and MongoDB.
@@ -145,8 +144,10 @@ class Container(Vertex):
             return bool(self.ended.get("exitCode")) or self.waiting.get("reason") == "CrashLoopBackOff" or is_looping
         if self.lasted is None or not self.started:
             return bool(self.ended.get("exitCode")) and not self.status.get("ready")
-        # Between two crashes, a container may look well.
-        is_young = self.facts.now - meta.parse_time(self.started) < self.lasted + _RECOVERED_SECONDS
+        # Between two crashes, a container may look well. One that passes a probe is believed sooner.
+        has_passed = "readinessProbe" in self.spec and self.status.get("ready")
+        margin = _RECOVERED_SECONDS / 3 if has_passed else _RECOVERED_SECONDS
+        is_young = self.facts.now - meta.parse_time(self.started) < self.lasted + margin
         is_repeated = self.restarts > 1 or not self.status.get("ready")
         return is_young and is_repeated and self.lasted < _STABLE_SECONDS
 
@@ -232,7 +233,7 @@ class Container(Vertex):
     # -- log ----------------------------------------------------------------------------------------------------------
 
     @cached_property
-    def log(self) -> tuple[str, ...]:
+    def records(self) -> Sequence[Record]:
         """The end of the log of the run that matters."""
         if not (self.is_running or self.has_exited):
             return ()
@@ -240,14 +241,18 @@ class Container(Vertex):
         return self.facts.log(self.obj, self.name, count, previous=self.has_exited and self.is_running)
 
     @cached_property
-    def recent_log(self) -> tuple[str, ...]:
-        """What it has logged in the last minute."""
-        return self.facts.log(self.obj, self.name, _READY_LINES, seconds=RECENT_SECONDS)
+    def log(self) -> list[str]:
+        """The lines of :attr:`records`."""
+        return [line for record in self.records for line in record.lines]
+
+    def recent(self, records: Sequence[Record]) -> list[Record]:
+        """Return those of some records that tell of the present."""
+        return [record for record in records if record.time > self.facts.now - logs.RECENT_SECONDS]
 
     @cached_property
-    def refused_logins(self) -> list[str]:
-        """The lines in which it, as a running database server, turns clients away. They are not its own errors."""
-        refusals = list(filter(logs.refuses_client, self.log[-_READY_LINES:]))
+    def refused_logins(self) -> list[Record]:
+        """The records in which it, as a running database server, turns clients away. They are not its own errors."""
+        refusals = [record for record in self.records if logs.refuses_client(record.text)]
         return refusals if refusals and not self.has_exited and self._is_database() else []
 
     def _is_database(self) -> bool:
@@ -257,29 +262,35 @@ class Container(Vertex):
         sockets = self.sockets if len(self.obj["spec"]["containers"]) == 1 else None
         return sockets is not None and any(sockets.on_port(port, "TCP") for port in _DATABASE_PORTS)
 
-    def own_errors(self, lines: Sequence[str]) -> list[str]:
-        """Return the errors among some lines of its log, without the logins that it refused."""
-        return [line for line in logs.errors(lines) if not (self.refused_logins and logs.refuses_client(line))]
-
     @cached_property
-    def lines(self) -> list[str]:
-        """The lines of its log, and of the runtime's and the probe's messages, that bear on its current state."""
+    def logged_errors(self) -> list[Record]:
+        """The errors in its log that bear on its current state."""
+        own = [each for each in self.records if not (self.refused_logins and logs.refuses_client(each.text))]
+        if self.state is State.FINE:
+            return logs.current_errors(own, self.facts.now)
+        excerpt = logs.excerpt(own) if self.has_exited and not self.probe else ()
+        earlier = [record for record in own[:-_FINAL_RECORDS] if record.text in excerpt]
+        return list(filter(logs.severity, [*earlier, *own[-_FINAL_RECORDS:]]))
+
+    @property
+    def _reports(self) -> list[str]:
         if self.state is State.BLOCKED:
             return self.waiting.get("message", "").splitlines()
-        if self.state is State.FINE:
-            last = [line for line in self.own_errors(self.log[-_LAST_LINES:]) if not logs.is_tolerated(line)]
-            # Errors that it has outlived are history, and one that it keeps repeating is not.
-            is_current = bool(last) and (last[-1] == self.log[-1] or len(self.own_errors(self.recent_log)) > 1)
-            return last if is_current else []
-        output = [self.probe.failure] if self.probe and self.probe.handler == "exec" else []
-        if self.has_exited and not self.probe:
-            return [*logs.excerpt(self.log), *self.log[-_FINAL_LINES:], *self.ended.get("message", "").splitlines()]
-        return [*self.own_errors(self.log[-_FINAL_LINES:]), *output]
+        if self.probe:
+            return [self.probe.failure] if self.probe.handler == "exec" else []
+        return self.ended.get("message", "").splitlines() if self.has_exited else []
 
     @cached_property
     def errors(self) -> list[str]:
-        """Those of :attr:`lines` that read like errors."""
-        return logs.errors(self.lines)
+        """The last of :attr:`logged_errors`, and the errors that the runtime or a probe reports."""
+        logged = self.logged_errors[-_MOST_LOGGED:] if self.state is State.FINE else self.logged_errors
+        return [line for each in (*logged, *filter(logs.severity, parse(self._reports))) for line in each.messages]
+
+    @cached_property
+    def lines(self) -> list[str]:
+        """Its :attr:`errors`, with all that it logged just before it ended, and all that is reported of it."""
+        final = self.log[-_FINAL_RECORDS:] if self.has_exited and not self.probe else []
+        return [*self.errors, *final, *self._reports]
 
     def line(self, pattern: str) -> str:
         """Return the last of :attr:`lines` that has a pattern, in any case; or an empty string."""
@@ -333,6 +344,39 @@ class Container(Vertex):
             keys = [key for key in data if podspec.CREDENTIAL.search(key) and not key.endswith(".key")]
             credentials += [Variable(f"file {mount['mountPath']}", data[key], ref, key) for key in keys]
         return credentials
+
+    @cached_property
+    def outdated(self) -> dict[Ref, tuple[podspec.Reference, str]]:
+        """The objects that it reads only at its start and that have changed since, with their use and that time."""
+        fixed = {f"volume {mount['name']}" for mount in self.mounts if mount.get("subPath")}
+        outdated = {}
+        for reference in self.references(with_volumes=True) if self.started else ():
+            is_fixed = reference.used_by in fixed or not reference.used_by.startswith("volume")
+            if is_fixed and (target := self.facts.get(reference.target)):
+                changed = podspec.changed_at(target, f"'f:{reference.key}'" if reference.key else "'f:data'")
+                if (_seconds(self.started, changed) or 0) > 1:
+                    outdated[reference.target] = (reference, changed)
+        return outdated
+
+    def changes_before(self, onset: float) -> list[str]:
+        """Return what happened to its configuration and in its namespace shortly before a time, latest first."""
+        objects = [self.facts.get(reference.target) for reference in self.references(with_volumes=True)]
+        objects += [obj for kind in _NEIGHBOURS for obj in self.facts.all(kind, self.namespace)]
+        changes = set()
+        for obj in filter(None, objects):
+            changed = podspec.changed_at(obj)
+            if failure := meta.get_condition(obj, "Failed"):
+                changes.add(f"{failure.get('lastTransitionTime')}: {Ref.from_object(obj)} failed")
+            elif changed != obj["metadata"].get("creationTimestamp") or obj["kind"] == "NetworkPolicy":
+                changes.add(f"{changed}: {Ref.from_object(obj)} was changed")
+        start, end = map(meta.format_time, (onset - logs.RECENT_SECONDS, onset + 1))
+        return sorted((change for change in changes if start < change < end), reverse=True)[:_MOST_LOGGED]
+
+    @property
+    def claims(self) -> list[Object]:
+        """The claims that it mounts."""
+        volumes = {**self.obj, "spec": {"volumes": list(map(self.volume, self.mounts))}}
+        return list(filter(None, map(self.facts.get, podspec.claims(volumes))))
 
     def volume(self, mount: Object) -> Object:
         """Return the volume of a mount; empty if there is none."""
@@ -407,6 +451,8 @@ class Container(Vertex):
 
     def _logged_addresses(self, failures: list[str]) -> list[Address]:
         """Return the addresses in network errors, and the Services that errors name, unless they are configured."""
+        if any(self.variables[each.variable].source in self.outdated for each in self.addresses if each.variable):
+            return []  # it still calls what the variable used to hold
         logged = list(dict.fromkeys(logs.addresses(failures)))[:_MOST_LOGGED]
         words = {word for line in failures for word in re.findall(r"[a-z][a-z0-9-]+", line)}
         for service in self.facts.all("Service", self.namespace) if failures and not logged else ():
@@ -443,7 +489,7 @@ class Container(Vertex):
     @cached_property
     def failures(self) -> list[str]:
         """The lines which suggest that something it calls has failed."""
-        waits = [line for line in self.log[-_LAST_LINES:] if self.state is not State.FINE and logs.is_waiting(line)]
+        waits = [line for line in self.log[-_MOST_LOGGED:] if self.state is not State.FINE and logs.is_waiting(line)]
         return [*filter(logs.is_remote_error, self.errors), *waits]
 
     def _is_implied(self, address: Address) -> bool:
@@ -496,8 +542,7 @@ class Container(Vertex):
                 address = Address(socket.address, socket.port, "a connection that it is waiting for")
                 yield Edge(calls.Call.at(self.facts, self.obj, address, True))
         yield from access.refusals(self, self.log, is_refused=bool(self.line(r"\b403\b|forbidden")))
-        claims = [(self.volume(mount).get("persistentVolumeClaim") or {}).get("claimName", "") for mount in self.mounts]
-        yield from self.to(self.facts.get(Ref("PersistentVolumeClaim", name, self.namespace)) for name in claims)
+        yield from self.to(self.claims)
         if self.state is State.UNREADY:
             siblings = [Container.at(self.facts, self.obj, each["name"]) for each in podspec.statuses(self.obj)]
             yield from (Edge(container) for container in siblings if container.state in (State.BLOCKED, State.CRASHING))

@@ -1,14 +1,20 @@
-"""Picks the lines of a container's log that matter, and the errors that can be checked against the cluster. Pure."""
+"""Picks the records of a container's log that matter, and the errors that can be checked against the cluster. Pure."""
 
 import itertools
 import re
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts.names import Address
+from minik8s.diagnosis.records import Record
 
 PATH = re.compile(r"(?<![\w/:.])/[\w@+.-]+(?:/[\w@+.-]+)*")
+#: What was logged longer ago is not happening now.
+RECENT_SECONDS = 300
+#: So many failures are no accident.
+MANY = 3
 _SHOWN = 10
 _TAIL = 4
 _HOST = r"['\"]?(?P<host>[a-zA-Z0-9][\w.-]*)"
@@ -22,7 +28,8 @@ _UNREACHED = re.compile(
     r"connection refused|ECONNREFUSED|(failed to|couldn't|could not|can't|cannot|unable to) connect|no route to host"
     r"|(connection|connect|download|operation) timed out|ETIMEDOUT|i/o timeout|network is unreachable"
     r"|unreachable|(cannot|can't|could not|unable to|failed to) reach|connection (reset|failed|error)|no response"
-    r"|(returned error:|http error|status) 5\d\d|bad gateway|service unavailable|upstream timed out|urlopen error",
+    r"|(returned error:|http error|status) 5\d\d|bad gateway|service unavailable|upstream timed out|urlopen error"
+    r"|closed the connection",
     re.IGNORECASE,
 )
 _HOSTS = tuple(
@@ -53,7 +60,7 @@ _UNKNOWN_USER = re.compile(r'(?i)\b(?:role|user) \\?"(?P<user>[^"\\]+)\\?" does 
 _OWN_LOGIN = re.compile(r"(?i)connect\w* to\b|\b(primary|master|upstream) (server|node|aborted|replied)|server login")
 _LOGIN = re.compile(r"(?i)\b(log|sign)[ -]?in\b")
 #: A server's record of a client's mistake, which is no error of the server's.
-_ACCESS_LOG = re.compile(r'client: |HTTP/[\d.]+"|code 40\d')
+_CLIENT_MISTAKE = re.compile(r"client: (?!.*upstream)|code 40\d")
 _REMOTE = re.compile(
     r"(?i)connect|backend|upstream|database|\bdb\b|server|service|request|fetch|reach|\bapi\b|cache|queue|broker"
     r"|available|depend|\bcall|\b5\d\d\b"
@@ -64,20 +71,14 @@ _FORBIDDEN = re.compile(
     r'User "(?P<user>system:serviceaccount:[\w.-]+:[\w.-]+)" cannot (?P<verb>\w+) resource "(?P<resource>[\w./-]+)"'
     r'(?: in API group "(?P<group>[\w.-]*)")?(?: in the namespace "(?P<namespace>[\w-]+)")?'
 )
-#: From the most telling to the least.
-_RANKS = (
-    re.compile(r"\b(fatal|panic|emerg|critical|segmentation fault|out of memory)\b|^caused by:", re.IGNORECASE),
-    re.compile(r"^[\w.]*(Error|Exception)\b|\bERROR\b|\[error\]|^error\b|level\W{1,3}error|is forbidden"),
-    re.compile(
-        r"\b(error|exception|failed|denied|refused|forbidden|cannot|can't|could not|unable|invalid|missing|not found"
-        r"|no such|not set|read-only|not permitted|timed out|killed|in use|is required"
-        r"|unavailable|not available|failure)\b",
-        re.IGNORECASE,
-    ),
+_FATAL = re.compile(r"(?i)\b(fatal|panic|emerg|critical|segmentation fault|out of memory)\b")
+_ERROR = re.compile(r"^[\w.]*(Error|Exception)\b|\bERROR\b|is forbidden")
+_COMPLAINT = re.compile(
+    r"(?i)\b(error|exception|failed|denied|refused|forbidden|cannot|can't|could not|unable|invalid|missing|not found"
+    r"|no such|not set|read-only|not permitted|timed out|killed|in use|is required|unavailable|not available|failure)\b"
 )
 _HARMLESS = re.compile(
-    r"^\s+at |^\W*(\S+\W+){0,3}?(INFO|DEBUG|TRACE|info|debug)\b|\b(0|no) (errors?|failed)\b"
-    r"|\b(errors?|failed)[\"=: ]+(0|null|none|false)\b"
+    r"^(\S*+\s++){0,3}?\W*+(info|debug)\b|\b(0|no) (errors?|failed)\b|\b(errors?|failed)[\"=: ]+(0|null|none|false)\b"
 )
 
 
@@ -89,18 +90,78 @@ class Denial(NamedTuple):
     line: str
 
 
-def _rank(line: str) -> int:
-    best = next((rank for rank, pattern in enumerate(_RANKS) if pattern.search(line)), len(_RANKS))
-    return len(_RANKS) if best < len(_RANKS) and _HARMLESS.search(line) else best
+def severity(record: Record) -> int:
+    """Return 3 for an exception or a fatal error, 2 for an error, 1 for what only reads like one, and else 0."""
+    text = record.text
+    if record.exception or record.level == "fatal":
+        return 3
+    if record.status or record.level == "info" or _HARMLESS.search(text) or _CLIENT_MISTAKE.search(text):
+        return 0
+    if _FATAL.search(text):
+        return 3
+    if record.level == "error" or _ERROR.search(text):
+        return 2
+    return bool(_COMPLAINT.search(text) or is_network_error(text) or is_rejection(text))
 
 
-def errors(lines: Sequence[str]) -> list[str]:
-    """Return the lines that read like errors."""
-    return [line for line in lines if _is_error(line) and not _ACCESS_LOG.search(line)]
+def _shape(text: str) -> str:
+    return re.sub(r"\b\w*\d\w*", "0", text)
 
 
-def _is_error(line: str) -> bool:
-    return _rank(line) < len(_RANKS) or ((is_network_error(line) or is_rejection(line)) and not _HARMLESS.search(line))
+def failing_requests(records: Sequence[Record]) -> list[Record]:
+    """Return the last failed requests for each path that has not recovered. A 4xx counts only if nothing succeeds."""
+    requests = [record for record in records if record.status and not _is_probe(record)]
+    last_success = max((request.time for request in requests if request.status < 400), default=0)
+    by_path: dict[str, list[Record]] = {}
+    for request in requests:
+        by_path.setdefault(_shape(request.path), []).append(request)
+    failing = []
+    for history in (history[-_SHOWN:] for history in by_path.values()):
+        refusals = (400, 403, 404) if len(history) >= MANY and not last_success else ()
+        failed = [index for index, each in enumerate(history) if each.status in (500, 502, 503, 504, *refusals)]
+        # A path that fails only at times has recovered once it succeeds more often in a row than it did in between.
+        gap = max((later - earlier for earlier, later in itertools.pairwise(failed)), default=1)
+        is_stray = len(failed) == 1 and history[-1].time < last_success
+        if failed and len(history) - failed[-1] <= gap and not is_stray:
+            failing += [history[index] for index in failed]
+    return sorted(failing, key=lambda request: request.time)
+
+
+def current_errors(records: Sequence[Record], now: float) -> list[Record]:
+    """Return the errors of a running program: those of its failing requests, or those that it has not outlived."""
+    recent = [record for record in records if record.time > now - RECENT_SECONDS or record is records[-1]]
+    errors = [each for each in recent if severity(each) or _CLIENT_MISTAKE.search(each.text)]
+    failed_at = _seconds_around(failing_requests(records))
+    if of_requests := [error for error in errors if round(error.time) in failed_at]:
+        return of_requests
+    recovered_at = _seconds_around(record for record in recent if record.status >= 500)
+    errors = [each for each in errors if severity(each) and round(each.time) not in recovered_at]
+    if not (errors := [each for each in errors if each.level != "warning" and not is_tolerated(each.text)]):
+        return []
+
+    # They are over once the program logs something new, unless they come at intervals and the next is not yet overdue.
+    end = recent.index(errors[-1])
+    usual = {_shape(record.text) for record in recent[recent.index(errors[0]) : end]}
+    is_repeating = len(errors) >= MANY
+    news = [each for each in recent[end + 1 :] if not (is_repeating and _is_probe(each))]
+    is_due = is_repeating and now - errors[-1].time < errors[-1].time - errors[-MANY].time
+    return errors if is_due or all(_shape(record.text) in usual for record in news) else []
+
+
+def _seconds_around(records: Iterable[Record]) -> set[int]:
+    return {round(record.time) + offset for record in records for offset in (-1, 0, 1)}
+
+
+def _is_probe(record: Record) -> bool:
+    return "kube-probe/" in record.text
+
+
+def is_repeated(errors: Sequence[Record], records: Sequence[Record]) -> bool:
+    """Return whether one clear error keeps coming, or errors of any kind fill a third of these records."""
+    # A refused login may be the program's record of its own user's mistake.
+    errors = [error for error in errors if not is_refused_login(error.text)]
+    clear = Counter(_shape(error.text) for error in errors if severity(error) > 1)
+    return max(clear.values(), default=0) >= MANY or len(errors) >= max(MANY, len(records) / 3)
 
 
 def is_local_error(line: str) -> bool:
@@ -154,20 +215,20 @@ def refuses_client(line: str) -> bool:
     return bool(is_rejection(line) or unknown_user(line)) and not _OWN_LOGIN.search(line)
 
 
-def excerpt(lines: Sequence[str], *also: str) -> tuple[str, ...]:
-    """Return a short log whole. Of a long one, return its most telling errors, the lines ``also``, and its end."""
-    lines = [line for line, _ in itertools.groupby(lines)]
+def excerpt(records: Sequence[Record]) -> tuple[str, ...]:
+    """Return a short log whole. Of a long one, return its last exception, its most telling errors, and its end."""
+    lines = [line for line, _ in itertools.groupby(line for record in records for line in record.lines)]
     if len(lines) <= _SHOWN:
         return tuple(lines)
-    last = {line: index for index, line in enumerate(lines)}
-    ranks = {index: _rank(line) for line, index in last.items()}
-    best = min(ranks.values())
-    telling = sorted(index for index, rank in ranks.items() if rank == best) if best < len(_RANKS) else []
-    chosen = {*telling[:1], *telling[-2:], *(last[line] for line in also if line and line in last)}
-    chosen.update(range(len(lines) - (_TAIL if chosen else _SHOWN), len(lines)))
+    severities = {index: severity(records[index]) for index in {r.text: i for i, r in enumerate(records)}.values()}
+    worst = max(1, *severities.values())
+    telling = sorted(index for index in severities if severities[index] == worst)
+    raised = [index for index in telling if records[index].exception]
+    chosen = {*telling[:1], *telling[-2:], *raised[-1:], *sorted(severities)[-(_TAIL if telling else _SHOWN) :]}
     shown: list[str] = []
     for index in sorted(chosen):
-        shown += ["...", lines[index]] if shown and index - 1 not in chosen else [lines[index]]
+        shown += ["..."] if shown and index - 1 not in chosen else []
+        shown += records[index].messages[-_TAIL:]
     return tuple(shown)
 
 
@@ -201,6 +262,6 @@ def denials(lines: Sequence[str]) -> list[Denial]:
 
 
 def last_path(line: str) -> str:
-    """Return the last absolute path in a line, or an empty string."""
-    paths = PATH.findall(line)
+    """Return the last absolute path in a line, or an empty string. One with a line number counts only if alone."""
+    paths = PATH.findall(re.sub(rf"{PATH.pattern}(:| on line )\d+", "", line)) or PATH.findall(line)
     return str(paths[-1]).rstrip(".") if paths else ""

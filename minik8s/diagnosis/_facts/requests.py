@@ -11,6 +11,7 @@ from urllib.parse import quote, unquote, urlsplit
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.net import socketerror
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, certificates, names, network, podspec, routing, status
 from minik8s.diagnosis._facts.calls import Call
@@ -68,6 +69,16 @@ async def _resolve(host: str) -> list[str]:
     except (OSError, TimeoutError, UnicodeError):
         return []
     return list(dict.fromkeys(str(address[0]) for *_, address in entries))
+
+
+async def _connect(address: str, port: int) -> str:
+    """Open a connection and close it without sending anything. Return why that failed, or an empty string."""
+    try:
+        _, writer = await asyncio.wait_for(asyncio.open_connection(address, port), _TIMEOUT)
+    except OSError as error:
+        return socketerror.reason(error) if error.errno else "timed out"
+    writer.close()
+    return ""
 
 
 async def _get(url: Url, address: str) -> int:
@@ -213,6 +224,15 @@ class Request(Vertex):
                 target = held[0] if held else number
                 return [Edge(Direct.at(self.facts, pod, Port(target, "TCP", target), ANYBODY))]
         return []
+
+    @property
+    def connection_error(self) -> str:
+        """Why this machine cannot connect to the URL, if the cluster should serve it. No object shows that."""
+        resolved = [ip for ip in self.lookup or () if ip in self.addresses or names.is_local(ip)]
+        ips = [self.ip] if self.is_address else sorted(resolved, key=lambda ip: ":" in ip)
+        if self.client.pod or self.url.protocol != "TCP" or not (ips and (self.published or self.route)):
+            return ""
+        return self.facts.read("connection", lambda _: _connect(ips[0], self.url.port), "")
 
     @property
     def listeners(self) -> list[tuple[Object, int, Object]]:

@@ -16,6 +16,7 @@ from minik8s.diagnosis import _wording
 from minik8s.diagnosis._sockets import Sockets
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import Reader
+from minik8s.diagnosis.records import Record
 from minik8s.kubeclient.rest import Client
 
 _T = TypeVar("_T")
@@ -198,7 +199,7 @@ class Facts:
             self.skip("CPU throttling and memory kills: the kubelet's counters are unreadable")
         return (counters or {}).get((meta.namespace(pod), meta.name(pod), container), {})
 
-    def log(self, pod: Object, name: str, count: int, *, previous: bool = False, seconds: int = 0) -> tuple[str, ...]:
+    def log(self, pod: Object, name: str, count: int, *, previous: bool = False) -> Sequence[Record]:
         """Return the end of a container's log; nothing once a survey has read as many logs as it may."""
         ref = Ref.from_object(pod)
         if self._is_hollow(pod):
@@ -211,8 +212,8 @@ class Facts:
             state = "ready" if is_ready else "failing"
             self.skip(f"the logs of more than {_SURVEY_LOGS} {state} workloads: ask about one by name")
             return ()
-        key = ("log", ref, name, count, previous, seconds)
-        return self.read(key, lambda reader: reader.log_tail(pod, name, count, previous=previous, seconds=seconds), ())
+        key = ("log", ref, name, count, previous)
+        return self.read(key, lambda reader: reader.records(pod, name, count, previous=previous), ())
 
     def _is_hollow(self, pod: Object) -> bool:
         node = self.get(Ref("Node", pod["spec"].get("nodeName", ""))) if self.is_survey else None

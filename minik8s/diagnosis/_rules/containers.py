@@ -7,6 +7,7 @@ from typing import Any
 from minik8s.apimachinery import meta, quantity
 from minik8s.diagnosis._facts import access, logs, network, podspec
 from minik8s.diagnosis._facts.containers import Container, State
+from minik8s.diagnosis._facts.pods import Pod, Stage
 from minik8s.diagnosis._rules.evidence import FIRM, HINT, SUSPECT, Seen, firm_if, seen
 from minik8s.diagnosis._rules.table import advises, cause, note, refinement, says, shows, shows_near_miss, symptom
 from minik8s.diagnosis.model import Ref
@@ -36,8 +37,6 @@ _LEAST_MEMORY = 1 << 20
 #: A container is held back if it runs into its CPU limit in this share of at least this many periods.
 _THROTTLED_SHARE = 0.5
 _THROTTLED_PERIODS = 50
-#: A container keeps logging errors if it has lately logged this many, and one line in this many is one.
-_MANY_ERRORS = 3
 _TIMED_OUT = re.compile("timed out|timeout|deadline exceeded", re.IGNORECASE)
 _advises_slow_server = advises("{server:if}See why {server.ref}, which it calls, does not answer: {server:log}")
 
@@ -92,8 +91,9 @@ def exits(it: Container) -> Seen:
             is_graceful=bool(it.probe and not code),
             meaning=None if it.probe or it.is_oom_killed else _EXIT_CODES.get(code),
             restarts=it.restarts or None,
+            until=it.ended.get("finishedAt") or "" if reason == "Failed" else "",
             server=it.slow_server,
-            log=logs.excerpt(it.log),
+            log=logs.excerpt(it.records),
         )
 
 
@@ -107,7 +107,7 @@ def not_ready(it: Container) -> Seen:
     if it.state is State.UNREADY and it.probe:
         reason = "Unhealthy" if it.probe.failure else "NotReady"
         listening = it.sockets and it.sockets.describe()
-        yield seen(reason=reason, listening=listening, server=it.slow_server, log=logs.excerpt(it.log))
+        yield seen(reason=reason, listening=listening, server=it.slow_server, log=logs.excerpt(it.records))
 
 
 @symptom("PodInitializing")
@@ -118,28 +118,47 @@ def not_ready(it: Container) -> Seen:
 def initializing(it: Container) -> Seen:
     """An init container has not finished."""
     if it.state is State.INITIALIZING:
-        yield seen(log=logs.excerpt(it.log))
+        yield seen(log=logs.excerpt(it.records))
 
 
-@symptom("LogError")
+@symptom("{reason}")
+@says("container {it.name} answers {request[0].path} with {request[0].status}, last at {last}")
 @says("{is_repeated:if}container {it.name} runs, but keeps logging errors")
 @says("container {it.name} runs, but its log ends in an error: {line}")
+@shows("before that, at {changes:each}")
 @_advises_slow_server
 @advises("Read its whole log: {it:log}")
 def logs_errors(it: Container) -> Seen:
-    """A running container keeps logging errors. If its log merely ends in one, that is noted."""
-    if it.state is State.FINE and it.lines:
-        errors = [line for line in it.own_errors(it.recent_log) if not logs.is_tolerated(line)]
-        # A refused login may be the program's record of its own user's mistake.
-        errors = [line for line in errors if not logs.is_refused_login(line)]
-        is_repeated = len(errors) >= _MANY_ERRORS and len(errors) * _MANY_ERRORS >= len(it.recent_log)
+    """A running container keeps failing requests or logging errors. A single or old failure is only noted."""
+    requests = logs.failing_requests(it.records)
+    if it.state is State.FINE and (failures := requests or it.logged_errors):
+        is_repeated = logs.is_repeated(it.recent(it.logged_errors), it.recent(it.records))
+        is_failing = is_repeated or len(it.recent(requests)) >= logs.MANY
+        lines = [record.text for record in (*requests[-1:], *it.logged_errors[-2:])]
         yield seen(
-            weight=firm_if(is_repeated, HINT),
+            weight=firm_if(is_failing, HINT),
+            reason="RequestsFail" if requests else "LogError",
+            since=meta.format_time(failures[0].time),
+            last=meta.format_time(failures[-1].time),
+            changes=is_failing and it.changes_before(failures[0].time),
+            request=requests[-1:],
             is_repeated=is_repeated,
-            line=it.lines[-1],
+            line=lines[-1],
             server=it.slow_server,
-            log=[*dict.fromkeys(it.lines)],
+            log=[*dict.fromkeys(lines)],
         )
+
+
+@refinement()
+@says("it gave up at {it.ended[finishedAt]}, and {server}, which it calls, has been ready only since {ready}")
+@advises("Its work is not done: create it again. Let it wait for the server, or raise a Job's backoffLimit.")
+def ran_too_early(it: Container) -> Seen:
+    """A pod failed for good to reach a server that became ready afterwards."""
+    has_given_up = it.obj["status"].get("phase") == "Failed" and any(map(logs.is_network_error, it.errors))
+    for server in it.servers if has_given_up else ():
+        ready = (meta.get_condition(server.obj, "Ready") or {}).get("lastTransitionTime", "")
+        if meta.condition_is_true(server.obj, "Ready") and ready > (it.ended.get("finishedAt") or ready):
+            yield seen(server=server.ref, ready=ready)
 
 
 @note("container {it.name} last exited with {it.ended[exitCode]} at {it.ended[finishedAt]}; restarts: {it.restarts}")
@@ -156,13 +175,14 @@ def restarted_before(it: Container) -> Seen:
 @says("{is_milli:if}its memory limit is {limit}, in which nothing can start: m means milli, not mega")
 @says("its memory limit is {limit}, in which nothing can start: a bare number means bytes")
 @advises("Write the limit in mebibytes, such as {number}Mi.")
-def memory_unit(it: Container) -> Seen:
-    """The memory limit is in the wrong unit."""
-    limit = podspec.limit(it.spec, "memory")
-    if limit and it.state is not State.FINE and 0 < quantity.value(limit) < _LEAST_MEMORY:
-        yield seen(
-            field=it.field("resources.limits.memory"), limit=limit, is_milli="m" in limit, number=limit.rstrip("mkKi")
-        )
+def memory_unit(it: Container | Pod) -> Seen:
+    """The memory limit is in the wrong unit. It also limits the volumes in memory, which then cannot be set up."""
+    is_stuck = it.stage is Stage.SETUP if isinstance(it, Pod) else it.state is not State.FINE
+    for container in it.containers if isinstance(it, Pod) else [it]:
+        limit = podspec.limit(container.spec, "memory")
+        if limit and is_stuck and 0 < quantity.value(limit) < _LEAST_MEMORY:
+            field = container.field("resources.limits.memory")
+            yield seen(field=field, limit=limit, is_milli="m" in limit, number=limit.rstrip("mkKi"))
 
 
 @refinement("ChangedByAdmission")
@@ -309,6 +329,16 @@ def probe_command(it: Container) -> Seen:
         yield seen(field=it.field(it.probe.field("command")))
 
 
+@refinement()
+@says("the program rejects the probe's Host header, which is the pod's address and changes with each pod")
+@advises("Add a Host header to the probe's httpHeaders, with a name that the program accepts.")
+def probe_host(it: Container) -> Seen:
+    """The program refuses the probe's request, with an error that names the pod's address as the host."""
+    ip = it.obj["status"].get("podIP")
+    if ip and it.probe and 400 <= it.probe.code < 500 and (line := it.line(rf"host.*\b{re.escape(ip)}\b")):
+        yield seen(field=it.field(it.probe.field("httpHeaders")), log=[line])
+
+
 @refinement(proximate=True)
 @says("the program answers {it.probe.code} for {it.probe.action[path]}", "the program answers {it.probe.code}")
 @shows("it mounts {mounts}")
@@ -335,7 +365,7 @@ def probe_path(it: Container) -> Seen:
 )
 def probe_timeout(it: Container) -> Seen:
     """A probe times out, and the program logs no error."""
-    if it.probe and _TIMED_OUT.search(it.probe.failure) and not logs.errors(it.log[-3:]):
+    if it.probe and _TIMED_OUT.search(it.probe.failure) and not any(map(logs.severity, it.records[-3:])):
         field = it.field(f"{it.probe.kind}Probe.timeoutSeconds")
         yield seen(field=field, seconds=it.probe.spec.get("timeoutSeconds", 1), limit=podspec.limit(it.spec, "cpu"))
 

@@ -36,6 +36,7 @@ class Evidence(NamedTuple):
     edge: tuple[Ref | None, Ref | None]
     log: Sequence[str]
     nodes: tuple[NodeVerdict, ...]
+    #: For the templates. ``since`` and ``until``, in RFC 3339, also tell the ranking when it began and ended.
     values: dict[str, Any]
 
 

@@ -39,14 +39,9 @@ def blamed_setting(it: Container) -> Seen:
             is_shown = not variable.is_secret and not podspec.CREDENTIAL.search(variable.name)
             is_telling = is_shown and len(variable.value) >= _TELLING_LENGTH
             words = [variable.name, *([variable.value] if is_telling else ())]
-            if any(re.search(rf"(?<![\w/.-]){re.escape(word)}(?![\w/-])", line) for word in words):
-                yield seen(
-                    field=it.field("env"),
-                    variable=variable,
-                    value=is_shown and variable.value,
-                    source=variable.source,
-                    log=[line],
-                )
+            if named := [word for word in words if re.search(rf"(?<![\w/.-]){re.escape(word)}(?![\w/-])", line)]:
+                value = is_shown and variable.value in named and variable.value
+                yield seen(field=it.field("env"), variable=variable, value=value, source=variable.source, log=[line])
         for mount in (mount for mount in it.mounts if it.config_map(mount).name):
             path = next((name for name in it.files(mount) if name in line and not name.endswith((".sh", ".py"))), "")
             if path or re.search("(?i)config|setting|pars(e|ing)|yaml|json", line):

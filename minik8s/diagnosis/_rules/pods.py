@@ -71,6 +71,7 @@ def pod_failed(it: Pod) -> Seen:
 )
 @shows("{is_counted:if}no current event of the scheduler names the nodes, so only these counts are known")
 @advises("{gates:if}Wait for the controller that set the gates, or remove spec.schedulingGates.")
+@advises("{is_error:if}The scheduler itself has failed. Read its log: mk8s logs scheduler")
 @advises("{remedies:sentences}", "Change the pod or the nodes so that one node passes.")
 def unschedulable(it: Pod) -> Seen:
     """The scheduler rejects every node, or a gate holds the pod back."""
@@ -80,8 +81,10 @@ def unschedulable(it: Pod) -> Seen:
     nodes = verdicts.node_verdicts(it.obj, message, it.facts.events(it.obj), it.facts.all("Node"))
     parts = [part for part in _REMEDIES if re.search(part, message)]
     parts = [part for part in parts if part in _DECISIVE] or parts
+    reason = (meta.get_condition(it.obj, "PodScheduled") or {}).get("reason", "Unschedulable")
     yield seen(
-        reason=(meta.get_condition(it.obj, "PodScheduled") or {}).get("reason", "Unschedulable"),
+        reason=reason,
+        is_error=reason == "SchedulerError",
         nodes=nodes,
         details=[*verdicts.relevant_spec(it.obj, message), *_holders(it)],
         gates=[gate["name"] for gate in it.spec.get("schedulingGates") or ()],

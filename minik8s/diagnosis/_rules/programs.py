@@ -1,9 +1,9 @@
 """Rules about why a container's program fails, from its log set against its command and variables."""
 
 import base64
+import itertools
 import posixpath
 import re
-from collections.abc import Iterator
 from typing import Any
 
 from minik8s.apimachinery import meta
@@ -23,6 +23,7 @@ _UNSET = (
 #: The resources that programs commonly read from the API server when they start -> their kinds.
 _READ_AT_START = {"configmaps": "ConfigMap", "secrets": "Secret", "services": "Service"}
 _NOT_FOUND = rf'({"|".join(_READ_AT_START)}) \\?"([a-z0-9.-]+)\\?" not found'
+_ONE_APPLY_SECONDS = 3
 _IN_A_SHELL = 'Run the command in a shell: ["sh", "-c", "..."]'
 _RESTART = "then restart the pods (mk8s rollout restart)."
 
@@ -157,8 +158,8 @@ def _is_base64_text(value: str) -> bool:
 
 @note("container {it.name} refuses logins, so check the user names and passwords of its clients: {it:log}")
 def refuses_logins(it: Container) -> Seen:
-    """A database server has lately refused a client's login."""
-    if it.refused_logins and any(map(logs.refuses_client, it.recent_log)):
+    """A database server has lately refused a client's credential."""
+    if any(logs.is_rejection(record.text) for record in it.recent(it.refused_logins)):
         yield seen()
 
 
@@ -168,7 +169,7 @@ def refuses_logins(it: Container) -> Seen:
 def unknown_user(it: Container) -> Seen:
     """A failing container logs in as a user that its database server does not have."""
     for server in it.servers if it.failures else ():
-        users = set(filter(None, map(logs.unknown_user, server.refused_logins)))
+        users = {logs.unknown_user(record.text) for record in server.refused_logins} - {""}
         for variable in it.variables.values():
             if _user_in(variable) in users:
                 yield seen(server=server.ref, variable=variable)
@@ -179,6 +180,16 @@ def _user_in(variable: Variable) -> str:
     if match := re.search(r"://([^/:@]+)[^/@]*@", variable.value):
         return match[1]
     return variable.value if "USER" in variable.name.upper() else ""
+
+
+def _rejection(it: Container) -> str:
+    return next(filter(logs.is_rejection, reversed(it.lines)), "")
+
+
+def _refusing_servers(it: Container) -> list[Container]:
+    # What the container read from an object that has changed since is unknown, and cannot be compared.
+    is_comparable = _rejection(it) and not any(variable.source in it.outdated for variable in it.credentials)
+    return list(filter(_expected, it.servers)) if is_comparable else []
 
 
 def _expected(server: Container) -> list[Variable]:
@@ -193,32 +204,29 @@ def _expected(server: Container) -> list[Variable]:
 @advises("Give the client the credential that the server has, best from one Secret for both; " + _RESTART)
 def credential_differs(it: Container) -> Seen:
     """A server refuses the container, whose password or token is not among the server's."""
-    line = next(filter(logs.is_rejection, reversed(it.lines)), "")
-    if not line:
-        return
-    # What the container read from an object that has changed since is unknown, and cannot be compared.
-    outdated = {reference.target for reference, _ in _changed_since_start(it)}
-    if any(variable.source in outdated for variable in it.credentials):
-        return
-
-    servers = [server for server in it.servers if _expected(server)]
+    servers = _refusing_servers(it)
+    taken = {each.value for server in servers for each in _expected(server)}
+    held = {*(variable.value for variable in it.credentials), *re.split(r"""[\s'"=:@]""", " ".join(it.command))}
+    own = [variable for variable in it.credentials if variable.value not in taken]
     for server in servers:
         expected = _expected(server)
-        values = {each.value for each in expected}
-        held = {*(variable.value for variable in it.credentials), *re.split(r"""[\s'"=:@]""", " ".join(it.command))}
-        if values.isdisjoint(held):
-            taken = {each.value for other in servers for each in _expected(other)}
-            own = [variable for variable in it.credentials if variable.value not in taken]
+        if held.isdisjoint(each.value for each in expected):
             sources = [each.source for each in (*own, *expected)]
-            yield seen(
-                field=it.field("env"),
-                server=server.ref,
-                own=own,
-                expected=expected,
-                source=expected[0].source,
-                sources=sources,
-                log=[line],
-            )
+            values: dict[str, Any] = {"own": own, "expected": expected, "source": expected[0].source}
+            yield seen(field=it.field("env"), server=server.ref, sources=sources, log=[_rejection(it)], **values)
+
+
+@refinement()
+@says("{source} was changed at {changed}, after {server} got {claim}, which probably keeps the old credential")
+@advises("Log in to the server with the old credential and set the new one there, or put the old one back in {source}.")
+def credential_in_volume(it: Container) -> Seen:
+    """A server refuses the credential that both are given, which is newer than the server's data."""
+    for server in _refusing_servers(it):
+        sources = [it.facts.get(each.source) for each in server.credentials if each.source]
+        for source, claim in itertools.product(filter(None, sources), server.claims):
+            changed = podspec.changed_at(source, "'f:data'")
+            if meta.parse_time(changed) > meta.parse_time(claim["metadata"]["creationTimestamp"]) + _ONE_APPLY_SECONDS:
+                yield seen(source=source, changed=changed, server=server.ref, claim=claim, log=[_rejection(it)])
 
 
 @refinement(proximate=True)
@@ -226,7 +234,7 @@ def credential_differs(it: Container) -> Seen:
 @advises("Compare that value, and the user's name, with what the server expects.")
 def credential_refused(it: Container) -> Seen:
     """A server whose credentials are not known refuses the container's."""
-    if (line := next(filter(logs.is_rejection, reversed(it.lines)), "")) and it.credentials:
+    if (line := _rejection(it)) and it.credentials:
         yield seen(field=it.field("env"), own=it.credentials, log=[line])
 
 
@@ -393,16 +401,5 @@ def missing_object(it: Container) -> Seen:
 @advises("If the new values are right, restart the pods to give them those (mk8s rollout restart).")
 def stale_configuration(it: Container) -> Seen:
     """A ConfigMap or Secret changed after the container had read it for good."""
-    for reference, changed in _changed_since_start(it):
+    for reference, changed in it.outdated.values():
         yield seen(None, SUSPECT, target=reference.target, reference=reference, changed=changed)
-
-
-def _changed_since_start(it: Container) -> Iterator[tuple[podspec.Reference, str]]:
-    """Yield each reference that is read only at the start and whose object has changed since, with the time."""
-    fixed = {f"volume {mount['name']}" for mount in it.mounts if mount.get("subPath")}
-    for reference in it.references(with_volumes=True) if it.started else ():
-        is_fixed = reference.used_by in fixed or not reference.used_by.startswith("volume")
-        if is_fixed and (target := it.facts.get(reference.target)):
-            changed = podspec.changed_at(target, f"'f:{reference.key}'" if reference.key else "'f:data'")
-            if changed and meta.parse_time(changed) > meta.parse_time(it.started) + 1:
-                yield reference, changed

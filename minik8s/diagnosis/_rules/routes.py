@@ -300,6 +300,15 @@ def not_published(it: Request) -> Seen:
         yield seen(hop="service", reason=reason, is_own=is_own, near=near[:3])
 
 
+@cause("ConnectionFailed", proximate=True)
+@says("this machine cannot connect to port {it.url.port} of {it.host}: {it.connection_error}")
+@advises("Use an address at which the cluster publishes the port (mk8s get nodes -o wide), or mk8s port-forward.")
+def connection_fails(it: Request) -> Seen:
+    """This machine cannot connect to an address and port that the cluster should serve."""
+    if it.connection_error:
+        yield seen(hop="request")
+
+
 @cause("HostNotResolved")
 @says("on this machine {host} resolves to {resolved}, but it is served at {address}")
 @says("on this machine {host} does not resolve, but it is served at {address}")

@@ -129,6 +129,11 @@ class Observation:
     weight: Weight
     finding: Finding
     named: frozenset[Ref]
+    values: dict[str, Any]
+
+    def follows(self, other: "Observation") -> bool:
+        """Return whether it is known to have begun after the other had ended, and so cannot be its cause."""
+        return bool(other.values.get("until") and self.values.get("since", "") > other.values["until"])
 
 
 @functools.cache
@@ -173,4 +178,4 @@ def _worded(rule: Rule, vertex: Vertex, evidence: Evidence) -> Observation:
     named = [about, vertex.ref, source]
     for value in evidence.values.values():
         named += map(_wording.ref_of, value if type(value) is list else [value])
-    return Observation(rule, vertex, evidence.weight, finding, frozenset(filter(None, named)))
+    return Observation(rule, vertex, evidence.weight, finding, frozenset(filter(None, named)), evidence.values)
