@@ -57,7 +57,7 @@ LOCAL = (
         --seed=0: decides the order of the fault points, and which writes fail with 500 and which with 503
         --only=[]: check only this fault point, as a report names it, or none with 'undisturbed'; may be repeated
         --host-network=false: let COMMAND use this machine's network, one run at a time
-        --in-cluster=false: also give COMMAND a Pod's service account token and $KUBERNETES_SERVICE_HOST
+        --in-cluster=false: give COMMAND a Pod's token and $KUBERNETES_SERVICE_HOST even with --host-network
         --json='': file to write the report to as JSON
         --junit='': file to write the report to as JUnit XML
         """,

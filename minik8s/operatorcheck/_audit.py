@@ -1,7 +1,7 @@
 """What undisturbed runs show: unhealthy samples, leftovers, stuck finalizers, and needless requests."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -45,7 +45,7 @@ class Observation:
 
     ``failure`` says why the step after the last checkpoint could not be taken, if it was tried. ``names`` is
     what all undisturbed runs have shown about random names. ``lacked_network`` says whether the operator failed to
-    reach a host while a deletion was stuck.
+    reach a host while a deletion was stuck. ``troubles`` are its exceptions, and what is wrong with what it created.
     """
 
     trace: Trace
@@ -57,6 +57,7 @@ class Observation:
     watches: frozenset[WatchKey] = frozenset()
     exits: list[str] = field(default_factory=list)
     panics: set[str] = field(default_factory=set)
+    troubles: list[str] = field(default_factory=list)
     output: str = ""
     failure: str = ""
     lacked_network: bool = False
@@ -120,16 +121,26 @@ def never_healthy(observation: Observation) -> dict[Ref, str]:
     return {ref: texts[0] for ref, texts in complaints.items() if all(texts)}
 
 
-def health_finding(complaints: dict[Ref, str], output: str) -> Finding:
-    details = [f"{ref}: {text}" for ref, text in complaints.items()]
+def health_finding(complaints: dict[Ref, str], output: str, causes: Sequence[str] = ()) -> Finding:
+    details = [*(f"{ref}: {text}" for ref, text in complaints.items()), *causes]
     explanation = (
-        "Without any fault, these samples never became healthy, so the faults test only the operator's first lines. "
-        "Add what they need with --setup or --apply. If it is a Pod's answer, which a hollow node cannot give, accept "
-        "this finding."
+        "Without any fault, these samples never became healthy. Add what they need with --setup or --apply, or raise "
+        "--timeout if the operator needs longer. If it waits for a Pod's program, which hollow nodes do not run, "
+        "accept this finding: the check then covers only what the operator does before that."
     )
     identities = sorted({f"never-healthy:{ref.kind}" for ref in complaints})
     summary = f"A sample never becomes healthy: {details[0]}"
     return Finding("never-healthy", summary, explanation, details, output=output, identities=identities)
+
+
+def exception_finding(exceptions: Collection[str], panics: Collection[str], output: str = "") -> Finding:
+    details = sorted(set(exceptions))
+    category = "panic" if details[0] in panics else "exception"
+    summary = "The operator panics" if category == "panic" else f"The operator keeps raising {details[0]}"
+    explanation = "It does so without any fault. If it lacks an object, add that with --setup or --apply."
+    # An exception's message may differ in each run, so its type names it.
+    names = sorted({f"failure:{generic_name(text if text in panics else text.split(':')[0], ())}" for text in details})
+    return Finding(category, summary, explanation, details, output=output, identities=names)
 
 
 def _identities(category: str, refs: Iterable[Ref], observation: Observation) -> list[str]:
@@ -215,8 +226,10 @@ def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iter
         yield Finding("no-op-write", "Writes that change nothing", explanation, details, is_warning=True)
 
     if panics := set.intersection(*(observation.panics for observation in runs)):
-        names = sorted({f"failure:{generic_name(panic, ())}" for panic in panics})
-        yield Finding("panic", "The operator panics", "It does so without any fault.", sorted(panics), identities=names)
+        yield exception_finding(panics, panics)
+    if all(observation.troubles for observation in runs):
+        explanation = "The operator raised these exceptions, or created these objects that do not work."
+        yield Finding("trouble", "Errors without any fault", explanation, runs[0].troubles, is_warning=True)
     if all(observation.exits for observation in runs):
         details = [f"it {ending}" for ending in runs[0].exits]
         explanation = "It does so without any fault, and was restarted as a Pod would be."

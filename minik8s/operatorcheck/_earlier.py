@@ -17,7 +17,7 @@ def read_accepted(path: str) -> frozenset[str]:
     """Read a file with one identity a line, in which ``#`` starts a comment. Raises CheckError or ReadError."""
     identities = set()
     for number, line in enumerate(reader.read_bytes(path).decode("utf-8-sig", errors="replace").splitlines(), 1):
-        identity = f" {line}".partition(" #")[0].strip()
+        identity = line.partition("#")[0].strip()
         category, _, rest = identity.partition(":")
         if identity and not (category.replace("-", "").isalpha() and rest[:1].strip()):
             raise CheckError(f"{path}:{number}: use an identity from a report, such as missing:Service:NAME")

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from minik8s.operatorcheck import CheckError, _audit, _rbac
 from minik8s.operatorcheck._audit import Observation
+from minik8s.operatorcheck._completion import Unfinished
 from minik8s.operatorcheck._editsearch import CONCURRENT_EDITS, EditSearch
 from minik8s.operatorcheck._health import complaint
 from minik8s.operatorcheck._learning import Learning
@@ -49,6 +50,9 @@ class Explorer:
             await self._explore_for(seconds)
             if not self._limits.only:
                 await self._check_permissions()
+        except Unfinished as error:
+            self.result.findings.append(error.finding)
+            self.result.notes.append(f"nothing else was checked, since {self._plan.titles[1]} never finished")
         except asyncio.CancelledError:
             self.result.is_interrupted = True
             raise

@@ -11,6 +11,7 @@ _KOPF_ERROR = re.compile(r'"success":false.*"message":"((?:[^"\\]|\\.){1,200})')
 GOOD_CONDITION = re.compile(r"Ready|Available|Healthy|Synced|Reconciled|ReconcileSuccess")
 _BAD_CONDITION = re.compile(r"Degraded|Stalled|.*(Failed|Failure|Error)")
 _BAD_PHASE = re.compile(r"(?i).*(fail|error|invalid|degraded).*|pending|not ?ready")
+_UNDER_WAY = re.compile(r"(?i)(creat|initiali[sz]|provision|start|deploy|bootstrapp)ing")
 
 
 def complaint(obj: Object) -> str:
@@ -18,7 +19,21 @@ def complaint(obj: Object) -> str:
     for key, value in meta.annotations(obj).items():
         if value.startswith(KOPF_PROGRESS) and (error := _KOPF_ERROR.search(value)):
             return f"the handler {key.rpartition('/')[2]} fails ({error[1]})"
+    match obj.get("status"):
+        case {"kopf": {"progress": dict(progress)}}:
+            for name, handler in progress.items():
+                if isinstance(handler, dict) and handler.get("message") and not handler.get("success"):
+                    return f"the handler {name} fails ({handler['message']})"
     return _status_complaint(obj.get("status"))
+
+
+def stage(obj: Object) -> str:
+    """Return how a sample's status says that its creation is under way; nothing if it does not."""
+    status = obj.get("status")
+    fields = (
+        {f"status.{key}": value for key, value in status.items()} if isinstance(status, dict) else {"status": status}
+    )
+    return next((f"{path} is {value}" for path, value in fields.items() if _UNDER_WAY.fullmatch(str(value))), "")
 
 
 def _status_complaint(status: object) -> str:

@@ -20,11 +20,13 @@ from minik8s.componentbase.net import httpstream, socketerror
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref, Version
 from minik8s.operatorcheck._process import OperatorProcess
+from minik8s.operatorcheck._proxy import API_NAMES
 from minik8s.operatorcheck._run import Observer
 from minik8s.operatorcheck._sandbox import IsolationUnavailable, Root, Sandbox
 from minik8s.operatorcheck._setup import Mount, Setup, client_configs, expanded
 
 _TMP = Path("/tmp")
+_HOSTS = Path("/etc/hosts")
 _CERTIFICATES = _TMP / "k8s-webhook-server/serving-certs"
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 #: They would lead the operator to another cluster, or through a proxy that does not know ours.
@@ -47,13 +49,12 @@ class Host:
     """The surroundings of the operator's process on one cluster. The constructor blocks; ``close`` must follow it.
 
     ``isolation_problem`` says why the operator shares this machine's files and network, if it has to. ``in_cluster``
-    also gives it a Pod's way to the API server. Raises CheckError if that is impossible.
+    gives it a Pod's credentials even without the API server's names. Raises CheckError if that is impossible.
     """
 
     def __init__(
         self, setup: Setup, command: Sequence[str], folder: Path, *, own_network: bool, in_cluster: bool = False
     ) -> None:
-        self._in_cluster = in_cluster
         self._setup = setup
         self._command = command
         self._folder = folder
@@ -68,7 +69,12 @@ class Host:
             self._root = None
             self._sandbox = Sandbox(control.environment())
         self.has_own_network = own_network and self._root is not None
-        self.operator = OperatorProcess(self._sandbox, self._launch, folder)
+        # A client that calls the API server by name needs port 443, which the operator may need for itself.
+        ports = [port["targetPort"] for each in setup.webhook_services().values() for port in each["spec"]["ports"]]
+        ports += [port.get("containerPort") for port in setup.container.get("ports") or ()]
+        self._has_api_names = self.has_own_network and 443 not in ports
+        self._in_cluster = in_cluster or self._has_api_names
+        self.operator = OperatorProcess(self._sandbox, self._launch, folder, 443 if self._has_api_names else 0)
         self._servers: list[asyncio.Server] = []
         self._tasks: set[asyncio.Task[None]] = set()
         self._mounted: dict[Path, set[Path]] = {}
@@ -85,6 +91,9 @@ class Host:
         if self._in_cluster:
             self._write(_SERVICE_ACCOUNT / "token", observer.proxy.issue_token(*self._subject()).encode())
             self._write(_SERVICE_ACCOUNT / "ca.crt", observer.proxy.authority.read_bytes())
+        if self._has_api_names:
+            known = _HOSTS.read_bytes() if _HOSTS.exists() else b""
+            self._write(_HOSTS, f"127.0.0.1 localhost {' '.join(API_NAMES)}\n".encode() + known)
         if not any(mount.source and mount.path == _CERTIFICATES for mount in self._mounts):
             for name, content in certificate.items():
                 self._write(_CERTIFICATES / name, content)
@@ -151,7 +160,9 @@ class Host:
 
         stored = {ref: version.obj for ref, version in self._observer.recorder.objects.items()}
         variables = {**self._setup.environment(stored), **os.environ}
-        direct = ",".join(filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), *_LOOPBACK)))
+        direct = ",".join(
+            filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), *_LOOPBACK, *API_NAMES))
+        )
         variables |= {
             "KUBECONFIG": str(self._folder / "operator.kubeconfig"),
             "TMPDIR": str(_TMP if self._root else self._folder / "tmp"),

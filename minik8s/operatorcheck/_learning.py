@@ -65,7 +65,9 @@ class Learning:
                 early.set_result(observation)
 
         observe = partial(Trial.observe, last=last, timeout=self._limits.timeout, until=until, on_step=on_step)
-        observation = await self._pool.run(lambda bed: observe(Trial(bed, self._plan, None)))
+        observation = await self._pool.run(
+            lambda bed: observe(Trial(bed, self._plan, None), accepted=self._limits.accepted)
+        )
         if not early.done():
             early.set_result(observation)
         return observation

@@ -87,6 +87,7 @@ class OperatorPod:
         self._incarnations = 0
         self._name = ""
         self._output = ""
+        self._bytes_taken = 0
 
     async def prepare(self) -> None:
         """Keep all other Pods off the real node."""
@@ -99,6 +100,7 @@ class OperatorPod:
 
     async def start(self, port: int) -> None:
         self._incarnations += 1
+        self._bytes_taken = 0
         self._name = f"operator-under-test-{self._incarnations}"
         try:
             await self._pods.create(pod_of(self._setup, self._name, self._spec.machine_address, port))
@@ -109,10 +111,7 @@ class OperatorPod:
         if not self._name:
             return ""
         ending = self._ending()
-        with contextlib.suppress(ApiError):  # it has not started
-            path = self._pods.path(self._namespace, self._name, "log")
-            log = await self._observer.client.request("GET", path, params={"container": self._setup.container["name"]})
-            self._output += log.content.decode(errors="replace")
+        self._output = await self.take_output()
         with contextlib.suppress(ApiError):
             await self._pods.delete(self._name, self._namespace, grace_period_seconds=0)
         await self._until_no_endpoint()
@@ -159,4 +158,11 @@ class OperatorPod:
     async def take_output(self) -> str:
         output = self._output
         self._output = ""
+        with contextlib.suppress(ApiError):  # it has not started
+            if self._name:
+                path = self._pods.path(self._namespace, self._name, "log")
+                params = {"container": self._setup.container["name"]}
+                log = (await self._observer.client.request("GET", path, params=params)).content
+                output += log[self._bytes_taken :].decode(errors="replace")
+                self._bytes_taken = len(log)
         return output

@@ -41,7 +41,8 @@ class Operator(Protocol):
 class OperatorProcess:
     """An :class:`Operator` that runs in a sandbox, with its output in a file in ``folder``."""
 
-    def __init__(self, sandbox: Sandbox, launch: Launch, folder: Path) -> None:
+    def __init__(self, sandbox: Sandbox, launch: Launch, folder: Path, proxy_port: int = 0) -> None:
+        self._proxy_port = proxy_port
         self._sandbox = sandbox
         self._launch = launch
         self._output = folder / "operator.log"
@@ -50,7 +51,8 @@ class OperatorProcess:
 
     def listener(self) -> socket.socket:
         listener = self._sandbox.socket()
-        listener.bind(("127.0.0.1", 0))
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, bool(self._proxy_port))
+        listener.bind(("127.0.0.1", self._proxy_port))
         return listener
 
     async def start(self, port: int) -> None:

@@ -25,6 +25,7 @@ from minik8s.operatorcheck._calls import Call, Reply
 Forward = Callable[[Call], Awaitable[Reply]]
 Handler = Callable[[Call, Forward], Awaitable[Reply]]
 
+API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 _HOP_BY_HOP = frozenset(("content-length", "transfer-encoding", "accept-encoding", "expect", "keep-alive"))
 
 
@@ -43,7 +44,8 @@ class Proxy:
         self._listener: socket.socket | None = None
         self._server: asyncio.Server | None = None
         self._connections: set[asyncio.Task[None]] = set()
-        self.pki.ensure(Request("proxy", "proxy", sans=("127.0.0.1", "localhost", spec.machine_address), server=True))
+        names = ("127.0.0.1", "localhost", spec.machine_address, *API_NAMES)
+        self.pki.ensure(Request("proxy", "proxy", sans=names, server=True))
         self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self._tls.load_cert_chain(self.pki.certificate("proxy"), self.pki.key("proxy"))
         self._tls.load_verify_locations(self.authority)
@@ -52,7 +54,7 @@ class Proxy:
     def issue_token(self, user: str, groups: tuple[str, ...]) -> str:
         """Return a bearer token that only this proxy knows, and takes for a certificate with this subject."""
         token = secrets.token_urlsafe()
-        self._tokens[f"Bearer {token}"] = (user, *groups)
+        self._tokens[token] = (user, *groups)
         return token
 
     async def open(self, listener: socket.socket, handler: Handler) -> None:
@@ -92,7 +94,8 @@ class Proxy:
             subject = _subject(writer.get_extra_info("peercert"))
             while True:
                 call = await _read_call(reader, writer, subject[0] if subject else "")
-                token_subject = self._tokens.get(call.header("authorization"))
+                scheme, _, token = call.header("authorization").partition(" ")
+                token_subject = self._tokens.get(token.strip()) if scheme.lower() == "bearer" else None
                 if token_subject:
                     call.headers = [pair for pair in call.headers if pair[0] != "authorization"]
                 upstream = self._upstream(token_subject or subject)

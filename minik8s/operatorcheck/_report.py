@@ -4,7 +4,7 @@ import textwrap
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, get_args
 from xml.etree import ElementTree
 
 import orjson
@@ -16,14 +16,15 @@ from minik8s.operatorcheck._points import CLASSES, Point
 
 #: What ``--only`` takes for a check without faults.
 UNDISTURBED = "undisturbed"
-#: A ``suspect`` run ended wrong once, but that was not confirmed.
-Status = Literal["passed", "failed", "suspect", "not reached", "not run"]
+#: A ``suspect`` run ended wrong once, but that was not confirmed. A ``withdrawn`` one ended wrong for another
+#: reason than its fault, and so shows nothing about it.
+Status = Literal["passed", "failed", "suspect", "withdrawn", "not reached", "not run"]
 #: Returns the command that checks only the point with this id.
 Repeat = Callable[[str], str]
 
 _DETAILS_SHOWN = 8
 _WIDTH = 120
-_STATUSES: tuple[Status, ...] = ("passed", "failed", "suspect", "not reached", "not run")
+_STATUSES: tuple[Status, ...] = get_args(Status)
 _CLASS_TITLES = {
     "crash": "crash after a write",
     "lost-reply": "lost reply",
@@ -99,7 +100,7 @@ class Result:
 
     @property
     def explored(self) -> int:
-        return sum(status in ("passed", "failed", "suspect") for status in self.points.values())
+        return sum(status not in ("not reached", "not run") for status in self.points.values())
 
     def summary(self) -> str:
         counts = [_counted(len(self.bugs), "finding"), _counted(len(self.warnings), "warning")]

@@ -12,6 +12,7 @@ from pathlib import Path
 from minik8s.apimachinery import meta
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
+from minik8s.diagnosis import records
 from minik8s.kubeclient import ApiError, Client, discovery
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._baseline import Names
@@ -49,8 +50,7 @@ _IN_CLUSTER = re.compile(r"(?i)in-?cluster|KUBERNETES_SERVICE_HOST|serviceaccoun
 _NO_NETWORK = re.compile(
     r"(?i)network is unreachable|no such host|dial tcp: lookup|name or service not known|failure in name resolution"
 )
-#: Go and controller-runtime append ``[recovered]`` to a message that they may also print without it.
-_GO_PANIC = re.compile(r'(?im)panic\b.{0,200}?((?:runtime error|interface conversion): .+?)(?: \[recovered|"|$)')
+_GO_RUNTIME = ("runtime error: ", "interface conversion: ")
 
 
 class OperatorFailed(CheckError):
@@ -136,6 +136,7 @@ class Run:
         self.injector = Injector(self._recorder, observer.kind, numbering, point, hooks, options.client)
         self.exits: list[str] = []
         self.output = ""
+        self.exceptions: list[str] = []
         self.longest_pause = 0.0
         self.idle_requests: list[Request] = []
         self.idle_seconds = 0.0
@@ -194,7 +195,7 @@ class Run:
         self.injector.is_connected = False
         self._observer.proxy.disconnect()
         ending = await self._operator.stop()
-        self.output += await self._operator.take_output()
+        await self.output_tail()
         for namespace, name in sorted(self.injector.trace.leases):
             with contextlib.suppress(ApiError):
                 await self._observer.client.resource("coordination.k8s.io/v1", "leases").delete(name, namespace)
@@ -240,7 +241,9 @@ class Run:
             self._supervisor.result()
 
     async def output_tail(self) -> str:
-        self.output += await self._operator.take_output()
+        output = await self._operator.take_output()
+        self.output += output
+        self.exceptions += [record.exception for record in records.parse(output.splitlines()) if record.exception]
         return self.output[-_OUTPUT_SHOWN:].rstrip()
 
     async def lacked_network(self, since: int) -> bool:
@@ -251,7 +254,7 @@ class Run:
     @property
     def panics(self) -> set[str]:
         """The Go runtime errors in the output so far, whether or not the operator recovered from them."""
-        return set(_GO_PANIC.findall(self.output))
+        return {exception for exception in self.exceptions if exception.startswith(_GO_RUNTIME)}
 
     # -- steps --
 
@@ -345,6 +348,15 @@ class Run:
                 await self._recorder.catch_up()
                 if self._has_rested(seconds) or now > deadline:
                     return self.checkpoint()
+
+    async def await_change(self, seconds: float) -> bool:
+        """Return whether an object changes within ``seconds``. If none does, the wait is no pause in the work."""
+        changes = self._changes.total()
+        pause = self.longest_pause
+        await self.rest(seconds, lambda _: self._changes.total() > changes)
+        if self._changes.total() == changes:
+            self.longest_pause = pause
+        return self._changes.total() > changes
 
     def _has_rested(self, seconds: float) -> bool:
         return self._unchanged >= seconds and self._quiet >= min(seconds, _LONG_QUIET)

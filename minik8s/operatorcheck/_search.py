@@ -323,7 +323,7 @@ class Search:
         if wrong is None:  # the baseline has learnt that this varies
             self._set_status(suspect.point, "passed")
         elif culprit:
-            self._set_status(suspect.point, "passed")
+            self._set_status(suspect.point, "withdrawn", f"the harm came from {culprit.id}")
             self._record(replace(wrong, point=culprit))
         elif self._resembles_finding(wrong.symptom):
             self._record(replace(wrong, is_confirmed=False))
@@ -374,7 +374,7 @@ class Search:
     def withdraw(self, is_explained: Callable[[WrongRun], bool], remark: str) -> None:
         """Take the wrong runs that have another cause than their fault out of the findings."""
         for run in filter(is_explained, self._wrong):
-            self._set_status(run.point, "passed", remark)
+            self._set_status(run.point, "withdrawn", remark)
         self._wrong = [run for run in self._wrong if not is_explained(run)]
         self._regroup()
 

@@ -11,6 +11,7 @@ from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._audit import Idle, Observation, stuck_finalizers
 from minik8s.operatorcheck._baseline import Baseline, Difference, Names
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref
+from minik8s.operatorcheck._completion import await_completion
 from minik8s.operatorcheck._harm import is_harmless
 from minik8s.operatorcheck._injector import Trace
 from minik8s.operatorcheck._points import Point
@@ -233,11 +234,13 @@ class Trial:
         *,
         linger: bool = False,
         until: float = math.inf,
+        accepted: frozenset[str] = frozenset(),
         on_step: Callable[[Observation], None] = lambda _: None,
     ) -> Observation:
         """Run the steps up to ``last`` undisturbed, or until a deletion is stuck for ``timeout`` seconds. ``linger``
         waits that long after the last step in any case. The run ends at a derived step that fails, or that would begin
-        after the monotonic time ``until``. ``on_step`` gets what is known after each step. Raises CheckError.
+        after the monotonic time ``until``. ``on_step`` gets what is known after each step. Raises CheckError, and
+        Unfinished unless that finding is ``accepted``.
         """
         observation = Observation(self.trace, names=self._names)
         async with self._running():
@@ -253,6 +256,16 @@ class Trial:
                         observation.idle.append(Idle(self._run.idle_requests, self._run.idle_seconds))
                     else:
                         self._note_varying(step, checkpoint)
+                    if self._expectation is None and step == 1:
+                        observation.troubles = await await_completion(
+                            self._run,
+                            self._testbed.observer.client,
+                            self._applied,
+                            self._plan.settle,
+                            timeout,
+                            accepted,
+                        )
+                        checkpoint = self._run.checkpoint()
                     if linger and step == last:
                         checkpoint = await self._run.rest(timeout)
                     elif self._is_stuck(checkpoint):
@@ -274,6 +287,7 @@ class Trial:
                 observation.output = await self._run.output_tail()
                 observation.panics = self._run.panics
                 on_step(observation)
+        observation.troubles += sorted({*self._run.exceptions} - self._run.panics)
         observation.exits = self._run.exits[:]
         observation.panics = self._run.panics
         observation.output = await self._run.output_tail()

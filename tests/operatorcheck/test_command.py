@@ -22,6 +22,7 @@ pytestmark = pytest.mark.cluster
 
 HERE = Path(__file__).parent
 OPERATOR = [sys.executable, "-P", str(HERE / "widgets.py")]
+UNFINISHED = [sys.executable, "-P", str(HERE / "unfinished.py")]
 POINTS = {
     "not-crash-safe": "crash:1:create:ConfigMap:a:1",
     "repeats-blindly": "lost-reply:1:create:ConfigMap:token-*:1",
@@ -196,6 +197,20 @@ def test_a_continued_check_explores_the_rest_and_passes_with_an_accepted_finding
     statuses = {point["id"]: point["status"] for point in report["points"]}
     assert [statuses[point] for point in left] == ["failed", "passed", "passed"]
     assert f"{len(passed)} of them earlier" in report["summary"]
+
+
+@pytest.mark.root
+def test_the_python_client_starts_as_in_a_pod_and_a_repeated_exception_ends_the_check(check):
+    [finding] = check.run("--timeout=2s", "--only=undisturbed", "--", *UNFINISHED, "raises", code=1)["findings"]
+    assert (finding["category"], finding["details"]) == ("exception", ["KeyError: 'size'"])
+
+
+@pytest.mark.root
+def test_an_operator_that_waits_for_its_pod_is_not_judged(check):
+    [finding] = check.run("--timeout=0.4s", "--only=undisturbed", "--", *UNFINISHED, "waits", code=1)["findings"]
+    assert finding["identities"] == ["never-healthy:Widget"]
+    assert finding["details"][0] == "Widget default/a: status.phase is Creating"
+    assert "pod/a: persistentvolumeclaim/data does not exist" in finding["details"]
 
 
 def test_a_patch_that_changes_nothing_is_an_error(check):

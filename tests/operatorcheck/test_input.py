@@ -150,8 +150,11 @@ def test_a_command_without_arguments_gets_those_of_its_container_unless_that_run
     assert expanded("$(NS) $$(NS) $(NO)", {"NS": "a"}) == "a $(NS) $(NO)"
 
 
-def test_accepted_findings_may_have_comments(tmp_path):
-    (tmp_path / "accepted").write_text("# known\n\n    missing:Service:NAME  # since 1.2\nfailure:a step is refused\n")
+@pytest.mark.parametrize("gap", ["  ", "\t", "\xa0", ""])
+def test_accepted_findings_may_have_comments(tmp_path, gap):
+    (tmp_path / "accepted").write_text(
+        f"{gap}# known\n\n    missing:Service:NAME{gap}# since 1.2\nfailure:a step is refused\n"
+    )
     assert read_accepted(str(tmp_path / "accepted")) == {"missing:Service:NAME", "failure:a step is refused"}
 
 

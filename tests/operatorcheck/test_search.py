@@ -91,4 +91,4 @@ async def test_a_wrong_run_with_another_cause_is_withdrawn():
     search.withdraw(lambda run: run.point != CRASH, "another cause")
     assert len(search.result.bugs) == 1
     search.withdraw(lambda run: run.point == CRASH, "another cause")
-    assert (search.result.bugs, search.result.points) == ([], {CRASH: "passed"})
+    assert (search.result.bugs, search.result.points) == ([], {CRASH: "withdrawn"})
