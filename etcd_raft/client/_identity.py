@@ -2,7 +2,7 @@
 
 The first member to answer sets the ID, and members with another are refused. A restore makes a new ID, so the client
 moves to one that *all* its endpoints report. Once it has read from the old store, it also requires that the new one has
-compacted that revision (``snapshot restore --bump-revision --mark-compacted``), which makes every watcher list again.
+reached that revision, as after a lossless repair or ``snapshot restore --bump-revision``. An empty store has not.
 """
 
 import asyncio
@@ -11,7 +11,6 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from minik8s.etcd_raft.client.errors import Compacted, error_from
 from minik8s.etcd_raft.grpc.client import Channel, UnaryCall
 from minik8s.etcd_raft.grpc.status import Code, RpcError
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
@@ -60,7 +59,7 @@ class StoreIdentity:
             raise RpcError(Code.UNAVAILABLE, f"{first} has never joined this member's store; waiting until it answers")
 
     async def _is_restored(self, cluster_id: int, call: UnaryCall) -> bool:
-        if self.revision and not await _is_compacted(call, self.revision):
+        if self.revision and await _revision(call) < self.revision:
             return False
         return set(await asyncio.gather(*map(self._cluster_id_at, self._endpoints))) == {cluster_id}
 
@@ -96,13 +95,10 @@ async def _identify(call: UnaryCall) -> tuple[int, Sequence[Any]]:
     return response.header.cluster_id, response.members
 
 
-async def _is_compacted(call: UnaryCall, revision: int) -> bool:
-    request = pb.RangeRequest(key=b"\0", revision=revision, serializable=True)
-    try:
-        await call("/etcdserverpb.KV/Range", request.SerializeToString())
-    except RpcError as error:
-        return isinstance(error_from(error.code.name, error.text), Compacted)
-    return False
+async def _revision(call: UnaryCall) -> int:
+    request = pb.RangeRequest(key=b"\0", serializable=True)
+    response = await call("/etcdserverpb.KV/Range", request.SerializeToString())
+    return pb.RangeResponse.FromString(response).header.revision
 
 
 def _load(file: Path) -> int:

@@ -71,14 +71,20 @@ async def test_no_client_moves_to_the_other_half_of_a_split_store(small, tmp_pat
         assert await keys(other_half) == [b"stray"]
 
 
-@pytest.mark.parametrize("bump", [(), ("--bump-revision=1000", "--mark-compacted")], ids=["plain", "bumped"])
-async def test_a_restore_is_followed_after_a_restart_or_a_revision_bump(small, tmp_path, bump):
+@pytest.mark.parametrize("restore", ["lossless", "rewound", "bumped"])
+async def test_a_restore_is_followed_and_needs_a_restart_only_if_the_revision_went_back(small, tmp_path, restore):
+    bump = ("--bump-revision=1000", "--mark-compacted") if restore == "bumped" else ()
     seed = small.members[0]
     async with EtcdClient([seed.url], cluster_id_file=tmp_path / "id") as running:
         await keys(running)
         old_id = running.cluster_id
         seed.stop()
         store_command("offline", "export", seed.folder, tmp_path / "snapshot")
+        if restore != "lossless":
+            seed.start()
+            await keys(running)
+            await running.put(b"lost", b"1", timeout=60)
+            seed.stop()
         shutil.rmtree(seed.folder)
         identity = [f"--name={seed.name}", f"--initial-advertise-peer-urls={seed.peer_url}"]
         cluster = [f"--initial-cluster={small.initial[0]}", "--initial-cluster-token=restored"]
@@ -86,7 +92,7 @@ async def test_a_restore_is_followed_after_a_restart_or_a_revision_bump(small, t
             "snapshot", "restore", tmp_path / "snapshot", "--data-dir", seed.folder, *identity, *cluster, *bump
         )
         seed.start()
-        if bump:
+        if restore != "rewound":
             assert await keys(running) == [b"precious"]
         else:
             await assert_refused(running, seed.url, "restart this client")
