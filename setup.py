@@ -6,6 +6,7 @@ A wheel for publishing must be built where all of them exist, such as Debian on 
 
 import os
 import runpy
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -18,6 +19,11 @@ descriptions = runpy.run_path(str(Path(__file__).parent / "apiserver/openapi/des
 # ./mk8s and the Dockerfile set this: they install the descriptions by a faster route.
 WITH_DESCRIPTIONS = not os.environ.get("MK8S_BUILD_WITHOUT_DESCRIPTIONS")
 TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy", "scheduler")
+# With these, an installed package builds its image and runs it under Compose. The image itself needs none.
+REPOSITORY_FILES = (
+    "docker-compose.yml", "Dockerfile", ".dockerignore", "deploy/single-node.sh", "dependencies.lock",
+    "pyproject.toml", "setup.py", "README.md", "LICENSE",
+)  # fmt: skip
 
 
 class PlatformDistribution(Distribution):
@@ -36,10 +42,18 @@ def link_for_editors(site_packages):
 
 
 class BuildWithDescriptions(build_py):
+    def get_source_files(self):
+        return [*super().get_source_files(), *filter(os.path.exists, REPOSITORY_FILES)]
+
     def run(self):
         super().run()
         if self.editable_mode:
             link_for_editors(Path(self.get_finalized_command("install").install_lib))
+        elif all(map(os.path.exists, REPOSITORY_FILES)):
+            target = Path(self.build_lib, "minik8s/cluster/providers/compose/repository-files")
+            (target / "deploy").mkdir(parents=True, exist_ok=True)
+            for name in REPOSITORY_FILES:
+                shutil.copy(name, target / name)
         if WITH_DESCRIPTIONS:
             root = Path(__file__).parent if self.editable_mode else Path(self.build_lib, "minik8s")
             descriptions["install"](root / "apiserver/openapi")

@@ -36,8 +36,7 @@ def _check(options: LogsOptions) -> None:
 async def logs(session: Session, options: LogsOptions) -> int:
     """Print the log of a local component, or those of the selected containers."""
     _check(options)
-    if log := await componentlogs.find(session, options):
-        componentlogs.show(log, tail=options.tail, follow=options.follow)
+    if await componentlogs.print_log(session, options):
         return 0
 
     selected = await _pods(session, options)

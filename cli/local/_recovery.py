@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import signal
 from collections.abc import Callable
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from minik8s.cli.local.lifecycle import Parser, interrupt, parser_of, report
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
@@ -72,17 +74,20 @@ def _run(command: Callable[[Any], None], options: argparse.Namespace) -> int:
     return 0
 
 
-def _existing(options: NameOptions) -> Home:
+def _beside_data(options: NameOptions, command: str, *arguments: str, output: Path | None = None) -> Home:
+    """Return the cluster if its data are here. If not, run the command where they are, and exit with its code."""
     home = Home(selection.cluster(options.name))
-    if not home.exists():
-        raise ClusterError(f"there is no cluster {home.name}")
+    words = [*command.split(), f"--name={home.name}", *arguments]
+    if (code := provider_of(home).run_beside_data(words, output=output)) is not None:
+        raise SystemExit(code)
     return home
 
 
 def _save(options: BackupSaveOptions) -> None:
     from minik8s.cluster.operations import backup
 
-    home = _existing(options)
+    backup.check_target(Home(selection.cluster(options.name)), options.file.absolute())
+    home = _beside_data(options, "backup save", output=options.file)
     backup.save(home, options.file.absolute(), Progress())
     megabytes = options.file.stat().st_size / _BYTES_PER_MEGABYTE
     print(f"cluster {home.name} is saved in {options.file} ({megabytes:.1f} MB), with its keys and Secrets")
@@ -93,15 +98,18 @@ def _restore(options: BackupRestoreOptions) -> None:
 
     if not options.file.is_file():
         raise ClusterError(f"{options.file}: there is no such file")
-    home = Home(options.name or backup.saved_name(options.file))
+    in_admin = selection.COMPOSE if selection.CLONE_VARIABLE in os.environ else ""
+    home = Home(options.name or in_admin or backup.saved_name(options.file))
     backup.restore(options.file, home, Progress(), replace=options.replace)
-    print(f"cluster {home.name} is restored in {home.path}; start it with: mk8s up --name {home.name}")
+    if selection.TOOLBOX_VARIABLE not in os.environ:
+        place = f" in {home.path}" if home.exists() else ""
+        print(f"cluster {home.name} is restored{place}; start it with: {provider_of(home).start_command}")
 
 
 def _check(options: NameOptions) -> None:
     from minik8s.cluster.operations import repair
 
-    home = _existing(options)
+    home = _beside_data(options, "store check")
     if problems := repair.problems(home, repair.examine(home, repair.local_spec(home))):
         raise ClusterError("\n".join(problems))
     print(f"the store of cluster {home.name} is sound: every member can be read, and every object decoded")
@@ -110,7 +118,7 @@ def _check(options: NameOptions) -> None:
 def _repair(options: StoreRepairOptions) -> None:
     from minik8s.cluster.operations import repair
 
-    home = _existing(options)
+    home = _beside_data(options, "store repair", f"--from={options.source}")
     repaired = repair.repair(home, Progress(), options.source)
     print(f"the store of cluster {home.name} {'is repaired' if repaired else 'has no damaged member'}")
 
@@ -118,5 +126,5 @@ def _repair(options: StoreRepairOptions) -> None:
 def _delete(options: StoreDeleteOptions) -> None:
     from minik8s.cluster.operations import repair
 
-    repair.delete(_existing(options), options.keys, Progress())
+    repair.delete(_beside_data(options, "store delete", "--", *options.keys), options.keys, Progress())
     print(*(f"{key} deleted" for key in options.keys), sep="\n")

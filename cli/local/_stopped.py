@@ -1,9 +1,12 @@
 """Finds the components of a local cluster that do not run, which the API shows late or not at all."""
 
+import re
+
 from minik8s.cli.local.lookup import home_of
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
-from minik8s.cluster.state import disk, pidfile
+from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state import disk
 from minik8s.componentbase.auth.kubeconfig import Config
 
 
@@ -19,9 +22,7 @@ def components(config: Config) -> dict[str, str]:
         disk_state = {"disk": f"full: {problem}"} if problem else {}
         if home is None or not faults.is_running(home):
             return disk_state
-        records = {name: pidfile.load(home.run / f"{name}.pid") for name in faults.components(home)}
-        states = {name: "running" if record.alive else "down" for name, record in records.items() if record}
-        states |= dict.fromkeys(faults.paused(home), "paused")
+        states = provider_of(home).states()
         return disk_state | states | dict.fromkeys(faults.partitioned(home), "partitioned")
     except (ClusterError, OSError):
         return {}
@@ -48,7 +49,7 @@ def has_api(states: dict[str, str]) -> bool:
     states = dict(states)
     if states.pop("apiserver-lb", "running") != "running":
         return False
-    servers = [state == "running" for name, state in states.items() if name.startswith("apiserver")]
+    servers = [state == "running" for name, state in states.items() if re.fullmatch(r"apiserver-\d+", name)]
     members = [state == "running" for name, state in states.items() if name.startswith("etcd")]
     if list(states) == ["disk"]:  # it is full, and nothing runs
         return False

@@ -1,19 +1,18 @@
-"""``mk8s logs COMPONENT``: prints or follows the log file of a local cluster's component."""
+"""``mk8s logs COMPONENT``: prints or follows the log of a local cluster's component."""
 
 from __future__ import annotations
 
-import os
 import sys
-import time
-from collections import deque
-from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
+from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 
@@ -21,15 +20,32 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import LogsOptions
 
 _PREFIX = "component/"
-_POLL_SECONDS = 0.1
 #: How long to ask for a pod of the same name. The log that is wanted may be that of a hung API server.
 _POD_TIMEOUT = 5.0
 _POD_FLAGS = {"all-containers", "all-pods", "container", "limit-bytes", "prefix", "previous"}
 _POD_FLAGS |= {"since", "since-time", "timestamps"}
 
 
-async def find(session: Session, options: LogsOptions) -> Path | None:
-    """Return the log of the component that the command names, or None if it is about pods.
+async def print_log(session: Session, options: LogsOptions) -> bool:
+    """Print the log of the component that the command names. Return False if it is about pods."""
+    try:
+        selected = await _select(session, options)
+        if selected:
+            provider, name = selected
+            _write(provider.log(name, tail=options.tail, follow=options.follow))
+    except ClusterError as error:
+        raise CliError(str(error)) from None
+    return selected is not None
+
+
+def _write(log: Iterator[bytes]) -> None:
+    for data in log:
+        sys.stdout.buffer.write(data.replace(b"\x1b", b"^["))  # components log names and messages that users chose
+        sys.stdout.buffer.flush()
+
+
+async def _select(session: Session, options: LogsOptions) -> tuple[Provider, str] | None:
+    """Return the provider and the name of the component that the command names, or None if it is about pods.
 
     A pod wins over a component of the same name, unless the name is written ``component/NAME``.
     """
@@ -41,43 +57,22 @@ async def find(session: Session, options: LogsOptions) -> Path | None:
     home = home_of(session.config)
     if home is None:
         if explicit:
-            raise CliError("the cluster is not one of this user's on this machine; under Compose: docker compose logs")
+            raise CliError("the cluster is not one of this user's on this machine")
         return None
-    known = sorted(path.stem for path in home.logs.glob("*.log"))
+    try:
+        provider = provider_of(home)
+        known = provider.logged()
+    except ClusterError:
+        if explicit:
+            raise
+        return None  # a pod's log needs only the API
     is_component = any(f"{component}-".startswith(f"{name}-") for component in known)
     if not explicit and (not is_component or await _is_pod(session, name)):
         return None
-    try:
-        name = faults.resolve(name, known)
-    except ClusterError as error:
-        raise CliError(str(error)) from None
+    name = faults.resolve(name, known)
     if unsupported := sorted(options.given & _POD_FLAGS):
         raise CliError(f"--{unsupported[0]} is for pods; the log of the component {name} takes -f and --tail")
-    return home.log(name)
-
-
-def show(log: Path, *, tail: int, follow: bool) -> None:
-    """Print a log, or its last ``tail`` lines unless that is -1. With ``follow``, go on until interrupted."""
-    with open(log, "rb") as file:
-        _write(file.read() if tail < 0 else b"".join(deque(file, tail)))
-        while follow and _is_current(file, log):
-            if os.fstat(file.fileno()).st_size < file.tell():  # rotated by copy and truncate
-                file.seek(0)
-            _write(file.read())
-            time.sleep(_POLL_SECONDS)
-
-
-def _is_current(file: BinaryIO, log: Path) -> bool:
-    """Return whether the open file is still the log. It is not once the cluster has been purged."""
-    try:
-        return os.path.samestat(os.fstat(file.fileno()), log.stat())
-    except FileNotFoundError:
-        return False
-
-
-def _write(data: bytes) -> None:
-    sys.stdout.buffer.write(data.replace(b"\x1b", b"^["))  # components log names and messages that users chose
-    sys.stdout.buffer.flush()
+    return provider, name
 
 
 async def _is_pod(session: Session, name: str) -> bool:

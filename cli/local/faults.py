@@ -11,6 +11,7 @@ from minik8s.cli.local import sudo
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
@@ -23,7 +24,7 @@ async def kill(session: Session, options: FaultOptions) -> int:
     """Kill the named components."""
     with _cluster(options) as home:
         for name in _components(home, options):
-            print(f"{name} killed (pid {faults.kill(home, name)}); the supervisor restarts it")
+            print(f"{name} killed (pid {faults.kill(home, name)}); {provider_of(home).restarter(name)} restarts it")
     return 0
 
 
@@ -76,7 +77,7 @@ def _cluster(options: FaultOptions) -> Iterator[Home]:
     named = options.name or options.cluster_name or None
     try:
         home = Home(selection.cluster(named))
-        if not os.path.exists(home.spec_file) or not faults.is_running(home):
+        if home.name != selection.COMPOSE and not (os.path.exists(home.spec_file) and faults.is_running(home)):
             verb = " ".join([options.command, *options.words, *(["--heal"] if "heal" in options.given else [])])
             if advice := sudo.running_elsewhere(named, verb):
                 raise ClusterError(advice)

@@ -76,8 +76,8 @@ def join(argv: list[str]) -> int:
 
 def _join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
-    from minik8s.cluster.host import boot
     from minik8s.cluster.operations import joining
+    from minik8s.cluster.processes import boot
 
     home = Home(options.name)
     progress = Progress()

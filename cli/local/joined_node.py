@@ -33,7 +33,7 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
 
     joining.start(home, Spec.load(home), progress, timeout)
     if boot:
-        from minik8s.cluster.host import boot as systemd
+        from minik8s.cluster.processes import boot as systemd
 
         enabled = systemd.enable(home)
         systemd.start(home)

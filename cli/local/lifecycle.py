@@ -135,6 +135,11 @@ def _add_cluster_flags(parser: Parser) -> None:
         help="use an existing containerd, such as unix:///run/containerd/containerd.sock (default: start one)",
     )
     parser.add_argument(
+        "--provider",
+        choices=("supervisor", "compose"),
+        help="what runs the components (default: supervisor; for up, compose where only Docker can run pods)",
+    )
+    parser.add_argument(
         "--layout",
         choices=("kubeadm",),
         help="give each node its own files, and run the control plane, the proxy and DNS in pods",
@@ -202,6 +207,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         endpoint=options.container_runtime_endpoint,
         hollow_nodes=getattr(options, "hollow_nodes", None),
         upstream=up_config.upstream(options),
+        provider=getattr(options, "provider", None),
         layout=getattr(options, "layout", None),
         subnet=getattr(options, "subnet", None),
     )
@@ -346,6 +352,9 @@ def down(argv: list[str]) -> int:
         options.name = selection.cluster(named, also_stopped=options.purge)
         home = Home(options.name)
         existed = inventory.is_cluster(home)
+        if not existed and not named and selection.clone_kubeconfig():
+            raise ClusterError("this clone's cluster runs under Compose: use docker compose down, or --name compose")
+        is_clone = not existed and named == selection.COMPOSE and selection.clone()
         if not (existed and options.purge):
             _refuse_if_elsewhere(home, named, "down --purge" if options.purge else "down")
         if not options.keep_boot:
@@ -359,7 +368,11 @@ def down(argv: list[str]) -> int:
     except Exception as error:
         return report(error)
 
-    if not existed:
+    if is_clone:
+        print(
+            "cluster compose " + ("is gone, its data too" if options.purge else "is down until: docker compose up -d")
+        )
+    elif not existed:
         print(f"there is no cluster {options.name}" + (" any more" if was_running else ": nothing to do"))
     elif options.purge:
         data = "; what is yours is kept" if os.path.exists(home.path) else ", its data too"
@@ -407,7 +420,7 @@ def status(argv: list[str]) -> int:
 
     try:
         name = selection.cluster(options.name)
-        if not os.path.exists(Home(name).spec_file):
+        if name != selection.COMPOSE and not os.path.exists(Home(name).spec_file):
             _refuse_if_elsewhere(Home(name), options.name, "status")
         cluster_status = collect(name)
     except Exception as error:

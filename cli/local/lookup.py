@@ -4,8 +4,9 @@ import contextlib
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
-from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config, ConfigError
 
 
 def home_of(config: Config) -> Home | None:
@@ -21,4 +22,8 @@ def home_of(config: Config) -> Home | None:
         with contextlib.suppress(OSError):  # it belongs to another user, or is being removed
             if (home.pki / "ca.crt").read_bytes().strip() == config.ca.strip():
                 return home
+    if kubeconfig := selection.clone_kubeconfig():
+        with contextlib.suppress(ConfigError):
+            if Config.load(kubeconfig).ca == config.ca and not Home(selection.COMPOSE).exists():
+                return Home(selection.COMPOSE)
     return None

@@ -1,4 +1,4 @@
-"""The flags and output of ``mk8s node add`` and ``node remove``."""
+"""The flags and output of ``mk8s node add``, ``node remove`` and ``node shell``."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import NameOptions, NodeRemoveOptions
+    from minik8s.cli.options.local import NameOptions, NodeRemoveOptions, NodeShellOptions
 
 
 def add(argv: list[str]) -> int:
@@ -34,6 +34,18 @@ def remove(argv: list[str]) -> int:
     return _run_reporting_errors(_remove, parser.parse_args(argv))
 
 
+def shell(argv: list[str]) -> int:
+    parser = parser_of("node shell", "Open a shell, or run COMMAND, in the network and file system of a node.")
+    parser.usage = "mk8s node shell NODE [flags] [-- COMMAND [ARGUMENT...]]"
+    parser.add_argument("node", metavar="NODE")
+    dash = argv.index("--") if "--" in argv else len(argv)
+
+    def enter(home: Home, options: NodeShellOptions) -> int:
+        return membership.enter(home, options.node.removeprefix("node/"), argv[dash + 1 :])
+
+    return _run_reporting_errors(enter, parser.parse_args(argv[:dash]))
+
+
 def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOptions) -> int:
     try:
         return command(Home(selection.cluster(options.name)), options)
@@ -43,12 +55,9 @@ def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOpti
 
 
 def _add(home: Home, options: NameOptions) -> int:
-    from minik8s.cluster.operations.up import UpOptions, up
+    from minik8s.cluster.operations.up import add_node
 
-    before = membership.running(home).node_names
-    result = up(UpOptions(home.name, nodes=len(before) + 1), Progress())
-    [new] = set(result.spec.node_names) - set(before)
-    print(f"node/{new} added")
+    print(f"node/{add_node(home, Progress())} added")
     return 0
 
 
@@ -56,7 +65,7 @@ def _remove(home: Home, options: NodeRemoveOptions) -> int:
     """Drain a node and remove it. An unreachable node of another machine is only deleted from the API."""
     from minik8s.cli.root import run
 
-    membership.running(home)
+    provider = membership.shrinkable(home)
     node = options.node.removeprefix("node/")
     if asyncio.run(membership.is_unreachable_remote(home, node)):
         asyncio.run(membership.delete_node(home, node))
@@ -70,7 +79,7 @@ def _remove(home: Home, options: NodeRemoveOptions) -> int:
         )
 
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
-    if run("drain", [node, *flags, f"--kubeconfig={home.own_kubeconfig}"]):
+    if run("drain", [node, *flags, f"--kubeconfig={provider.kubeconfig}"]):
         raise ClusterError(f"{node} was not removed; mk8s uncordon {node} makes it schedulable again")
     membership.remove(home, node)
     asyncio.run(membership.delete_node(home, node))

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lifecycle import parser_of
 from minik8s.cluster import ClusterError
-from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.home import Home
 
@@ -48,8 +48,8 @@ def _run(verb: str, description: str, argv: list[str]) -> int:
     options: SnapshotRestoreOptions = parser.parse_args(argv)
     try:
         home = Home(selection.cluster(options.name))
-        if not home.exists():
-            raise ClusterError(f"there is no cluster {home.name}")
+        if (code := provider_of(home).run_beside_data(["snapshot", verb, f"--name={home.name}", *argv])) is not None:
+            return code
         with failure.explained(home):
             return _perform(verb, home, options)
     except ClusterError as error:
@@ -82,8 +82,7 @@ def _save(home: Home, name: str) -> int:
     from minik8s.cluster.operations import repair, snapshots
 
     snapshots.file(home, name)  # validates the name
-    if not control.supervisor_alive(home):
-        raise ClusterError(f"cluster {home.name} is not running")
+    provider_of(home).require_running()
     snapshot = repair.take_snapshot(home)
     snapshots.save(home, name, snapshot)
     return len(snapshot)

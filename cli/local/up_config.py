@@ -23,7 +23,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     from minik8s.cluster.operations.up import up
 
     if options.boot:
-        from minik8s.cluster.host import boot
+        from minik8s.cluster.processes import boot
 
         boot.possible()
     start = up
@@ -65,8 +65,10 @@ def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
         from minik8s.cluster.certs import remote_access
 
         progress.done(f"other machines reach it with {remote_access.kubeconfig(result.home, result.spec)}")
-    if options.boot:
-        from minik8s.cluster.host import boot
+    if options.boot and "compose" in result.spec.settings:
+        progress.note("--boot installs no unit: this cluster starts whenever Docker does")
+    elif options.boot:
+        from minik8s.cluster.processes import boot
 
         enabled = boot.enable(result.home)
         boot.start(result.home)
@@ -75,7 +77,7 @@ def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
 
 def remove_boot_unit(home: Home) -> None:
     """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
-    from minik8s.cluster.host import boot
+    from minik8s.cluster.processes import boot
 
     boot.stop(home)
     if boot.disable(home):

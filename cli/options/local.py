@@ -30,6 +30,7 @@ class ClusterFlags(Protocol):
     runtime: str | None
     container_runtime_endpoint: str | None
     layout: str | None
+    provider: str | None
     api_port: int | None
     filename: list[str]
     config: str | None

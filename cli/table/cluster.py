@@ -83,7 +83,7 @@ LOCAL = (
     Command("node", "", "Add, remove or log in to nodes on this machine"),
     Command("node add", "local.nodes:add", "Add a node on this machine to a running cluster", flags=None),
     Command("node remove", "local.nodes:remove", "Drain a node and remove it from the cluster", flags=None),
-    Command("node shell", "local._nodeshell:main", "Open a shell or run a command on a node", flags=None),
+    Command("node shell", "local.nodes:shell", "Open a shell or run a command on a node", flags=None),
     Command("join", "local.join:join", "Join this machine to a cluster that runs on another machine", flags=None),
     Command("token", "", "Manage the bootstrap tokens that let other machines join"),
     Command("token create", "local.join:create", "Create a bootstrap token for mk8s join", flags=None),

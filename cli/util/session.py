@@ -62,18 +62,20 @@ def kubeconfig_path(options: GlobalOptions) -> str | None:
 
     home = os.environ.get("MK8S_HOME") or os.path.expanduser("~/.mk8s")
     try:
-        local = os.path.join(home, selection.cluster(options.cluster_name or None, "--cluster-name"), "kubeconfig")
+        name = selection.cluster(options.cluster_name or None, "--cluster-name")
     except ClusterError as error:
         if os.path.exists(os.path.expanduser("~/.kube/config")):
             return None
         raise CliError(str(error)) from None
+    local = os.path.join(home, name, "kubeconfig")
+    if name == selection.COMPOSE and not os.path.exists(local) and (of_clone := selection.clone_kubeconfig()):
+        return of_clone
     if options.cluster_name and not os.path.exists(local):
         raise CliError(
             f"there is no cluster {options.cluster_name} in {home}; 'mk8s up --name {options.cluster_name}' starts it"
         )
     folder = os.path.dirname(local)
     if original := origin.original(folder):  # its kubeconfig still leads there
-        name = os.path.basename(folder)
         raise CliError(f"cluster {name} is a copy of {original} and is not running; start it: mk8s up --name {name}")
     return local if os.path.exists(local) else None
 

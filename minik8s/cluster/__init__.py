@@ -1,17 +1,18 @@
-"""Starts a whole cluster on this host, supervises it and removes it. The role of kubeadm and kind.
+"""Creates, operates and removes clusters. The role of kubeadm and kind.
 
-Components run as separate processes, configured only by flags; this package imports none of their code. Read in this
-order:
+Components run as separate processes, configured only by flags; this package imports none of their code. Each part
+imports only those before it:
 
-- :mod:`.home`, :mod:`.spec`: a cluster's state directory and its ``cluster.json``
-- :mod:`.plan`: a pure function from the spec to processes and their flags
-- :mod:`.supervisor` and :mod:`.processes`: start, watch and restart those processes
-- :mod:`.lifecycle`: ``up``, ``down``, ``status``, ``upgrade``
-- :mod:`.certs`, :mod:`.networking`, :mod:`.host`: certificates, node networks, preflight checks and systemd
-- :mod:`.config`: ``up --config``; :mod:`.machines`: clusters of several hosts
+- :mod:`.state`: a cluster's directory, its spec and its inventory
+- :mod:`.planning`: from a cluster file to a spec, and from the spec to components and their flags
+- :mod:`.certs`: certificates and kubeconfigs
+- :mod:`.host`: networks, mounts, systemd and preflight checks
+- :mod:`.processes`: the parts of :mod:`.supervisor`, a program that running clusters know by this name
+- :mod:`.machines`: tokens and routes for clusters of several hosts
+- :mod:`.providers`: the three ways to run a plan, behind one interface
+- :mod:`.operations`: ``up``, ``down``, ``status``, ``backup`` and the other commands
 
-:mod:`.supervisor`, :mod:`.credentials`, :mod:`.temporary`, :mod:`.pki` and :mod:`.composed` are run with ``python
--m``. Running clusters and Compose files name them, so they must not move.
+:mod:`.progress` and :mod:`.deadline` serve every long wait.
 """
 
 

@@ -23,7 +23,8 @@ from minik8s.cluster.operations.status import Status, collect
 from minik8s.cluster.operations.up import UpOptions
 from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import pidfile
+from minik8s.cluster.providers.interface import DOWN
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import system
 from minik8s.diagnosis import Diagnosis
@@ -71,7 +72,7 @@ class Cluster:
     ``namespace`` attribute is the default namespace. ``faults`` starts it for fault injection. All methods block, and
     any thread may call them.
 
-    On macOS, where no container runs, the default node is a hollow one.
+    On macOS the default node is a hollow one. With ``provider="compose"`` its pods are real, in Docker.
     """
 
     def __init__(
@@ -299,14 +300,14 @@ class Cluster:
     @property
     def components(self) -> Names:
         """The names of the cluster's processes, such as ``apiserver-0``, ``scheduler`` and ``kubelet-node-1``."""
-        return [name for name in self.home.processes_recorded() if name not in ("guard", "supervisor")]
+        return sorted(provider_of(self.home).states())
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
-        """Send a signal to a cluster component and return its pid. The supervisor soon restarts a killed one."""
-        record = pidfile.load(self.home.run / f"{component}.pid") if component in self.components else None
-        if record is None or not record.kill(number):
+        """Send a signal to a cluster component and return its pid. A killed one is soon restarted."""
+        provider = provider_of(self.home)
+        if provider.states().get(component, DOWN) == DOWN:
             raise ClusterError(f"{component} is not running; the components are {', '.join(self.components)}")
-        return record.pid
+        return provider.signal(component, number)
 
     def status(self) -> Status:
         """Return what ``mk8s status`` shows: the ``processes``, the ``nodes``, and whether all are ``healthy``."""
@@ -327,13 +328,19 @@ class Cluster:
     def log_file(self, component: str) -> Path:
         if component not in self.components:
             raise ClusterError(f"there is no {component}; the components are {', '.join(self.components)}")
-        return self.home.log(component)
+        log = self.home.log(component)
+        if not log.exists():  # the component runs in a container, so this is a copy of its log so far
+            log = log.with_suffix(".copy")
+            log.write_bytes(b"".join(provider_of(self.home).log(component)))
+        return log
 
     @cached_property
     def clock(self) -> Clock:
         """The cluster's wall clock, which can be advanced."""
         if self.own and "layout" in self.own.spec.settings:
             raise ClusterError("with layout='kubeadm' the components run in pods, which keep the real time")
+        if self.own and "compose" in self.own.spec.settings:
+            raise ClusterError("with provider='compose' the components run in containers, which keep the real time")
         return Clock(self)
 
     @cached_property
@@ -371,7 +378,7 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
     """Start a temporary cluster. Return it and the manifests that its configuration file lists."""
     if not config:
         names_no_nodes = options.nodes is None and options.hollow_nodes is None and "hollow" not in options.settings
-        if names_no_nodes and not system.LINUX:
+        if names_no_nodes and not system.LINUX and options.provider != "compose":
             options.hollow_nodes = 1
         return temporary.start(options, Progress(quiet=True)), []
     from minik8s.cluster.operations.launcher import ClusterConfigFile

@@ -15,10 +15,10 @@ if TYPE_CHECKING:
     from minik8s.testing.faultrun import FaultRun
 
 #: The keyword arguments of ``@pytest.mark.cluster``.
-_MARKER_ARGUMENTS = ("nodes", "runtime", "etcd", "apiservers", "config", "hollow_nodes", "faults", "layout")
+_MARKER_ARGUMENTS = ("nodes", "runtime", "etcd", "apiservers", "config", "hollow_nodes", "faults", "layout", "provider")
 _MARKER = (
-    "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False, layout=None): "
-    "the configuration of this test's cluster fixture"
+    "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False, layout=None, "
+    "provider=None): the configuration of this test's cluster fixture"
 )
 
 #: The kubeconfig of the cluster that the ``cluster`` fixture currently provides.
@@ -36,6 +36,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         metavar="CONTEXT",
         default="",
         help="test on the cluster of this kubeconfig context, not on a new one",
+    )
+    group.addoption(
+        "--mk8s-provider",
+        choices=("supervisor", "compose"),
+        help="what runs the clusters' components; compose gives a Mac real pods",
     )
     group.addoption(
         "--mk8s-faults",
@@ -129,6 +134,8 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
     started: dict[str, Cluster] = {}
 
     def get(shape: dict[str, Any]) -> Cluster:
+        if provider := request.config.getoption("--mk8s-provider"):
+            shape = {"provider": provider, **shape}
         if context:
             shape = {"context": context}
         elif _seed(request.config) is not None:

@@ -68,7 +68,7 @@ class FailureReporter:
         from minik8s.cluster.host import hostchecks
         from minik8s.cluster.host.networking import network
 
-        if self._cluster.own is None:
+        if self._cluster.own is None or "compose" in self._cluster.own.spec.settings:
             return ""
         spec = self._cluster.own.spec
         host = hostchecks.Host(spec, "" if spec.bridged else network.netns_error(), accept_less=True)
@@ -101,7 +101,8 @@ class FailureReporter:
     def _component_errors(self) -> str:
         parts = []
         for name, size in self._sizes.items():
-            lines = self._logs[name].read_bytes()[size:].decode(errors="replace").splitlines()
+            log = self._cluster.log_file(name) if name in self._cluster.components else self._logs[name]
+            lines = log.read_bytes()[size:].decode(errors="replace").splitlines()
             first = next((number for number, line in enumerate(lines) if _WARNING_OR_ERROR.match(line)), None)
             if first is not None:
                 problems = [line for line in lines[first:] if not re.match(r"[ID]\d{4} ", line)]

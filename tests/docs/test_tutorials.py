@@ -16,12 +16,17 @@ SEPARATOR = "-- end of block --"
 @pytest.mark.root  # a plain user's NodePorts are on loopback, where other tests have theirs
 @pytest.mark.parametrize("name", sorted(page.name for page in ROOT.glob("docs/user/tutorials/*.md")))
 def test_tutorial_commands_succeed_and_print_what_is_shown(name, tmp_path):
+    check_tutorial(name, ROOT, tmp_path)
+
+
+def check_tutorial(name, clone, home):
+    """Run a tutorial in the directory ``clone``, compare what it prints, and return that."""
     text = (ROOT / "docs/user/tutorials" / name).read_text()
     blocks = re.findall(r"(?s)```sh\n(.*?)```(?:\n\n```text\n(.*?)\n```)?", text)
     script = "".join(f"{commands}echo; echo '{SEPARATOR}'\n" for commands, _ in blocks)
     ours = ("KUBECONFIG", "COLUMNS")  # a shell does not export COLUMNS, but pytest's workers inherit it from readline
     inherited = {key: value for key, value in os.environ.items() if key not in ours and "PYTEST" not in key}
-    options = {"cwd": ROOT, "env": {**inherited, "MK8S_HOME": str(tmp_path)}, "capture_output": True, "text": True}
+    options = {"cwd": clone, "env": {**inherited, "MK8S_HOME": str(home)}, "capture_output": True, "text": True}
     try:
         done = subprocess.run(["bash", "-ec", script], timeout=600, check=False, **options)
     finally:
@@ -30,3 +35,4 @@ def test_tutorial_commands_succeed_and_print_what_is_shown(name, tmp_path):
     for (commands, shown), output in zip(blocks, done.stdout.split(SEPARATOR), strict=False):
         matches = doctest.OutputChecker().check_output(shown or "...", output.strip(), doctest.ELLIPSIS)
         assert matches, f"{commands}printed:\n{output}\nstandard error of all blocks:\n{done.stderr}"
+    return done.stdout

@@ -66,5 +66,5 @@ def test_faults_take_effect_show_in_status_and_end_with_up_or_down(local):
 
 
 def test_without_a_local_cluster_the_error_points_to_compose(tmp_path):
-    with pytest.raises(ClusterError, match="docker compose kill, pause or unpause"):
+    with pytest.raises(ClusterError, match="there is no cluster"):
         faults.partition(Home("default", tmp_path), "node-1")

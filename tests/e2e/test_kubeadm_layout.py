@@ -70,7 +70,6 @@ def test_nodes_keep_their_own_files_and_leave_the_machines_alone(mine: Running, 
     assert "Read-only" in on(mine, "node-1", "rm /mnt/view/kept", check=False).stderr
 
     assert "cannot be removed" in mine.mk8s("node", "remove", "node-1", "--name", mine.name, check=False).stderr
-    assert "mk8s down --name e2e && mk8s up" in mine.mk8s("upgrade", "--name", mine.name, check=False).stderr
 
     # A node whose kubelet cannot start stays up, so that it can be repaired.
     on(mine, "node-1", f"echo '# mine' >> {SCHEDULER}")

@@ -36,6 +36,7 @@ class Mac:
         self.folder = folder
         self.home = folder / ("deep" * 25)
         self.variables = environment(MK8S_HOME=self.home, KUBECONFIG=self.home / "default/kubeconfig")
+        self.variables["DOCKER_HOST"] = f"unix://{folder}/no-engine"
 
     def python(self, *arguments, code=0, cwd=None):
         done = subprocess.run(

@@ -1,1 +1,1 @@
-"""Integration with the host: preflight checks, systemd units and Docker engine discovery."""
+"""Integration with the host: networks, mounts, preflight checks, systemd scopes and Docker engine discovery."""

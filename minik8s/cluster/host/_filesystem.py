@@ -47,6 +47,11 @@ _MS_BIND = 1 << 12
 _MS_REC = 1 << 14
 _MS_PRIVATE = 1 << 18
 _MS_SHARED = 1 << 20
+_OPEN_TREE = 428
+_TREE_CLONE = 1
+_MOVE_MOUNT = 429
+_EMPTY_PATH = 4
+_AT_FDCWD = -100
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -113,6 +118,32 @@ def create(namespace: str, directory: Path, furnish: Callable[[], None]) -> None
         _pin(descriptor, namespace)
     finally:
         os.close(descriptor)
+
+
+def refurnish(namespace: str, sources: list[str], furnish: Callable[[], None]) -> None:
+    """Run ``furnish`` on a running node, as :func:`create` does. It may :func:`bind` the machine's ``sources``."""
+
+    def attach_and_furnish() -> None:
+        mount_tmpfs(_MACHINE)
+        try:
+            _mount("", _MACHINE, flags=_MS_PRIVATE)
+            for source, tree in trees.items():
+                target = _MACHINE + source
+                _make_mount_point(target, is_directory=os.path.isdir(tree))
+                _check(_libc.syscall(_MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), _EMPTY_PATH), "move_mount")
+                _mount("", target, flags=_MS_PRIVATE)
+            furnish()
+        finally:
+            syscalls.unmount_lazily(_MACHINE)
+            os.rmdir(_MACHINE)
+
+    with contextlib.ExitStack() as stack:
+        trees = {}
+        for source in sorted(set(sources)):
+            trees[source] = _libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(source), _TREE_CLONE | os.O_CLOEXEC)
+            _check(min(trees[source], 0), f"open_tree {source}")
+            stack.callback(os.close, trees[source])
+        inside(namespace, attach_and_furnish)
 
 
 def remove(namespace: str) -> None:
@@ -215,12 +246,16 @@ def _mount_kernel() -> None:
     _make_directory(Path("/run/lock"), 0o1777)
 
 
-def _bind(source: str, target: str, *, readonly: bool) -> None:
-    if os.path.isdir(source):
+def _make_mount_point(target: str, *, is_directory: bool) -> None:
+    if is_directory:
         os.makedirs(target, exist_ok=True)
     elif not os.path.exists(target):
         os.makedirs(os.path.dirname(target), exist_ok=True)
         Path(target).touch()
+
+
+def _bind(source: str, target: str, *, readonly: bool) -> None:
+    _make_mount_point(target, is_directory=os.path.isdir(source))
     # A remount does not reach submounts, so a read-only mount leaves them out.
     _mount(source, target, flags=_MS_BIND if readonly else _MS_BIND | _MS_REC)
     if readonly:

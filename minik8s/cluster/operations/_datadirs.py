@@ -16,6 +16,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
+from minik8s.cluster.providers.registry import compose_provider, host_provider, store_members
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.failure import _NoSpaceError
 from minik8s.cluster.state.home import Home
@@ -79,9 +80,18 @@ def is_in_etcd_format(directory: Path) -> bool:
         return False
 
 
-def peer_urls(spec: Spec) -> dict[str, str]:
-    address = spec.settings.get("store", "127.0.0.1")
-    return {member: f"https://{address}:{spec.port(f'{member}/peer')}" for member in spec.members}
+def directory_of(home: Home, member: str) -> Path:
+    return store_members(home)[member].directory
+
+
+def peer_urls(home: Home, spec: Spec) -> dict[str, str]:
+    """Return the members' peer URLs, by the names that they have in the store."""
+    provider = compose_provider(home) or host_provider(home, spec)
+    return {member.name: member.peer_url for member in provider.members().values()}
+
+
+def _directories(home: Home) -> dict[str, Path]:
+    return {member.name: member.directory for member in store_members(home).values()}
 
 
 def read(home: Home, source: Path) -> Contents:
@@ -105,7 +115,7 @@ def rebuild(
     had, so that they list again. Return where the previous data is kept, if there was any.
     """
     request = {
-        "members": peer_urls(spec),
+        "members": peer_urls(home, spec),
         "token": os.urandom(8).hex(),  # a new cluster ID: members of the old store are refused
         "changes": {_encode_key(key): _encode_value(value) for key, value in changes.items()},
         "revision": time.time_ns() // 1_000_000 if rewinds else 0,
@@ -115,7 +125,8 @@ def rebuild(
         shutil.rmtree(leftover, ignore_errors=True)
     try:
         _run(home, "build", source, str(partial), request=request)
-        if _is_on_users_disk(home):
+        is_on_a_node = not spec.members
+        if is_on_a_node or _is_on_users_disk(home):
             return _refill(home, partial)
         statefile.publish_tree(partial, home.path / _SUCCESSOR)
     finally:
@@ -153,7 +164,7 @@ def _refill(home: Home, members: Path) -> Path:
     """Replace members' data in place with that in the directory ``members``. Return where the previous data is kept."""
     aside = _dated(home.path / _REPLACED) / "etcd"
     for member in os.listdir(members):
-        if (previous := home.etcd(member) / "member").exists():
+        if (previous := _directories(home)[member] / "member").exists():
             shutil.copytree(previous, aside / member / "member")
     statefile.sync_tree(home.path / _REPLACED)
     statefile.publish_tree(members, home.path / _REFILL)
@@ -165,10 +176,10 @@ def finish_rebuild(home: Home) -> None:
     """Put rebuilt data in place, also if a crash interrupted that."""
     if (refill := home.path / _REFILL).exists():
         for member in os.listdir(refill):
-            if (previous := home.etcd(member) / "member").exists():
+            if (previous := _directories(home)[member] / "member").exists():
                 shutil.rmtree(previous)
-            shutil.copytree(refill / member, home.etcd(member), dirs_exist_ok=True)
-            statefile.sync_tree(home.etcd(member))
+            shutil.copytree(refill / member, _directories(home)[member], dirs_exist_ok=True)
+            statefile.sync_tree(_directories(home)[member])
         shutil.rmtree(refill.rename(home.path / _PARTIAL))
         statefile.sync(home.path)
     if (home.path / _SUCCESSOR).exists() and not (home.path / "etcd").exists():

@@ -15,6 +15,7 @@ class UpOptions:
     - ``adopt_running`` adopts running processes of another version, even if their flags differ.
     - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
     - ``layout`` is ``kubeadm`` for nodes with their own files and a control plane in static pods.
+    - ``provider`` is ``supervisor`` or ``compose``.
     - ``timeout`` is in seconds; None waits as long as there is progress.
     """
 
@@ -33,3 +34,4 @@ class UpOptions:
     upstream: dict[str, str] = field(default_factory=dict)
     layout: str | None = None
     subnet: str | None = None
+    provider: str | None = None

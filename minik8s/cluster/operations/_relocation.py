@@ -13,6 +13,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.planning import federation
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -36,11 +37,6 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
             begin(home)  # cluster.json was lost, so the subnet and the ports may change
         return
     is_copy = bool(origin.original(home.path))
-    if spec and "layout" in spec.settings:  # its store and its nodes' files name the former path and subnet
-        raise ClusterError(
-            f"{home.path} has --layout kubeadm, and runs only in {former}, where it was made: put it there, "
-            f"or delete it with mk8s down --name {home.name} --purge"
-        )
     if is_copy and spec:
         _refuse_shared_state(home, spec, former)
     progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
@@ -133,7 +129,7 @@ def original_spec(home: Home) -> Spec | None:
 
 def update_store(home: Home, spec: Spec, progress: Progress) -> None:
     """Bring the stopped store in line with the cluster's directory, subnet and peer ports."""
-    has_only_local_members = spec.members and "store" not in spec.settings
+    has_only_local_members = store_members(home) and "store" not in spec.settings
     if has_only_local_members:
         _rewrite_store(home, spec, progress)
     (home.path / _PENDING).unlink()
@@ -143,12 +139,12 @@ def update_store(home: Home, spec: Spec, progress: Progress) -> None:
 def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
     from minik8s.cluster.operations import _datadirs, _localize, repair
 
-    if not any(_datadirs.has_data(home.etcd(member)) for member in spec.members):
+    if not any(_datadirs.has_data(member.directory) for member in store_members(home).values()):
         return
     contents = repair.newest_of_quorum(home, spec)
     changes = _localize.changes(contents.values, spec, home, _former(home))
     has_peers = len(contents.peers) > 1 or len(spec.members) > 1
-    peers_changed = has_peers and contents.peers != sorted(_datadirs.peer_urls(spec).values())
+    peers_changed = has_peers and contents.peers != sorted(_datadirs.peer_urls(home, spec).values())
     if changes or peers_changed:
         aside = _datadirs.rebuild(home, spec, contents.source, changes, rewinds=False)
         progress.done(f"updated the store for this folder, subnet and ports; the previous one is kept in {aside}")
@@ -169,7 +165,7 @@ def _adopt_unrecorded(home: Home, spec: Spec) -> None:
 def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
     if "joined" in spec.settings:
         shared = "node of a cluster on another machine"
-    elif not spec.members:
+    elif not store_members(home):
         shared = "external etcd"
     else:
         return

@@ -22,9 +22,9 @@ import orjson
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import _archive, _datadirs, _flagfiles, _livestore, _localize, down, repair
-from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import disk, failure, origin
+from minik8s.cluster.providers.registry import provider_of, store_members
+from minik8s.cluster.state import disk, failure, origin, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind, classify
 from minik8s.cluster.state.spec import Spec
@@ -49,18 +49,22 @@ _WAITING = "waiting for another mk8s command on this cluster to finish"
 def save(home: Home, file: Path, progress: Progress) -> None:
     """Save a stopped or running cluster to the new ``file``. Raises ClusterError if pods write to volumes meanwhile."""
     with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
-        if os.path.lexists(file):
-            raise ClusterError(f"{file} exists: remove it, or choose another name")
-        if not file.parent.is_dir():
-            raise ClusterError(f"{file.parent} is not a folder")
-        if file.parent.resolve().is_relative_to(home.path.resolve()):
-            raise ClusterError(f"{file} would be inside the cluster's folder: choose another place")
+        check_target(home, file)
         Inventory(home).require_data()
         _datadirs.finish_rebuild(home)
         spec = repair.local_spec(home)
         down.with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=spec.rootless)
     if spec.runtime != "native":
         progress.note(f"the images in {spec.runtime} are not in the backup")
+
+
+def check_target(home: Home, file: Path) -> None:
+    if os.path.lexists(file):
+        raise ClusterError(f"{file} exists: remove it, or choose another name")
+    if not file.parent.is_dir():
+        raise ClusterError(f"{file.parent} is not a folder")
+    if file.parent.resolve().is_relative_to(home.path.resolve()):
+        raise ClusterError(f"{file} would be inside the cluster's folder: choose another place")
 
 
 def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
@@ -70,7 +74,10 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         scratch = Path(directory)
         (scratch / "partial").symlink_to(statefile.partial_path(file.absolute()))
         location = origin.former(home.path) or os.path.realpath(home.path)
-        (scratch / _HEADER).write_bytes(orjson.dumps({"format": _FORMAT, "name": home.name, "location": location}))
+        header = {"format": _FORMAT, "name": home.name, "location": location}
+        if "compose" in spec.settings:
+            header["compose"] = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
+        (scratch / _HEADER).write_bytes(orjson.dumps(header))
         versions = _volume_versions(home)
         _save_store(home, spec, scratch / _STORE)
         stored = _datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
@@ -79,7 +86,7 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         added = {_flagfiles.FOLDER: scratch, **_flagfiles.embed(spec, home, location, progress)}
         (scratch / home.spec_file.name).write_bytes(orjson.dumps(spec.as_dict()))
         added |= {name: scratch / name for name in (home.spec_file.name, _STORE)}
-        left_out = _left_out(contents, home, progress) | {_HEADER, *added}
+        left_out = _left_out(contents, home, progress) | {_HEADER, *added} | _store_files(home)
         with (
             statefile.writing(file) as output,
             _volumes_unchanged(home, versions),
@@ -103,6 +110,11 @@ def _remove_interrupted(home: Home) -> None:
 
 def _is_saved(name: str) -> bool:
     return name != "etcd" and classify(name)[0] not in (Kind.LOCAL, Kind.RUNTIME)
+
+
+def _store_files(home: Home) -> set[str]:
+    """Return the names of the members' data, which may lie among a node's files. The snapshot stands for it."""
+    return {f"{member.directory.relative_to(home.path)}/member" for member in store_members(home).values()}
 
 
 def _left_out(contents: Inventory, home: Home, progress: Progress) -> set[str]:
@@ -136,7 +148,7 @@ def _check_volumes(contents: Inventory, volumes: list[_localize.Volume], home: H
 def _save_store(home: Home, spec: Spec, target: Path) -> None:
     if member := repair.answering_member(home, spec):
         asyncio.run(_download_snapshot(home, member, target))
-    elif control.supervisor_alive(home):
+    elif provider_of(home).is_running():
         raise ClusterError(
             f"the store does not answer; to save its files, stop it first: mk8s down --name {home.name}"
             + disk.hint(home)
@@ -169,11 +181,12 @@ def _volumes_unchanged(home: Home, before: set[tuple[str, int, int]]) -> Iterato
 
 def _volume_versions(home: Home) -> set[tuple[str, int, int]]:
     versions = set()
+    store = _store_files(home)
     for volume, kind in Inventory(home).entries.items():
         if kind is not Kind.VOLUME or volume.startswith(_IMAGES):
             continue
         try:
-            for name, status in _archive.walk(home.path, volume, _is_saved):
+            for name, status in _archive.walk(home.path, volume, lambda name: name not in store and _is_saved(name)):
                 versions.add((name, status.st_size, status.st_ctime_ns))
         except FileNotFoundError as error:
             raise _volume_changed(home, error.filename) from None
@@ -207,6 +220,13 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
     With ``replace``, an existing cluster is stopped and moved aside, but only once the backup has proved to be whole.
     """
     with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
+        with _reading(file, verify=False) as (_, _, header):
+            shape = header.get("compose")
+        if shape:
+            _restore_to_compose(file, shape, home, progress, replace=replace)
+            return
+        if not home.exists() and selection.CLONE_VARIABLE in os.environ:
+            raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
         if os.path.lexists(home.path) and not replace:
             raise ClusterError(
                 f"cluster {home.name} exists: choose another --name, or add --replace to move that one aside"
@@ -220,6 +240,23 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
             statefile.sync(home.path.parent)
         finally:
             down.with_pod_owners(staged, lambda: _discard(staged))
+
+
+def _restore_to_compose(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> None:
+    from minik8s.cluster.operations import _composerestore
+
+    if not _composerestore.is_beside_data():
+        _composerestore.restore(file, shape, home, progress, replace=replace)
+        return
+    if _composerestore.has_data() and not replace:
+        raise ClusterError(f"cluster {home.name} exists: choose another --name, or add --replace")
+    staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
+    try:
+        _stage(file, staged, progress)
+        (staged.path / origin.LOCATION).unlink()
+        _composerestore.move_in(staged, home, progress)
+    finally:
+        _discard(staged)
 
 
 def _stage(file: Path, staged: Home, progress: Progress) -> None:
@@ -263,7 +300,7 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
             raise _archive.InvalidArchive(f"{name} is missing")
     try:
         spec = Spec.from_dict(orjson.loads(staged.spec_file.read_bytes()))
-        is_valid = _datadirs.peer_urls(spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
+        is_valid = _datadirs.peer_urls(staged, spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
     except (ClusterError, ValueError, TypeError, KeyError, AttributeError):
         is_valid = False
     if not is_valid or "joined" in spec.settings:
@@ -278,12 +315,12 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
 
 
 @contextlib.contextmanager
-def _reading(file: Path) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dict[str, Any]]]:
+def _reading(file: Path, *, verify: bool = True) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dict[str, Any]]]:
     """Yield a backup's archive, and the entry and content of its header. Raises ClusterError for any other file."""
     try:
         with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
             yield archive, *_read_header(archive)
-            while stream.read(_CHUNK_BYTES):  # gzip verifies its checksum at the end
+            while verify and stream.read(_CHUNK_BYTES):  # gzip verifies its checksum at the end
                 pass
     except (_archive.InvalidArchive, tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError) as error:
         raise _invalid(file, str(error)) from None

@@ -3,7 +3,6 @@
 import contextlib
 import fcntl
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -19,9 +18,10 @@ from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations import faults, orphans
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import compose_provider
 from minik8s.cluster.state import failure, inventory, origin, pidfile
 from minik8s.cluster.state.home import Home, machine_lock
-from minik8s.cluster.state.inventory import Inventory
+from minik8s.cluster.state.inventory import Inventory, remove_secret_volumes
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import syscalls
@@ -35,7 +35,6 @@ GRACE_PERIOD = 30.0
 _STOP_TIMEOUT = 60.0
 _TERM_TIMEOUT = 5.0
 _FORK_TIMEOUT = 30.0
-_SECRET_PLUGINS = ("secret", "projected")
 
 
 def down(name: str, progress: Progress, *, purge: bool = False, grace_period: float | None = None) -> bool:
@@ -48,7 +47,7 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
     home = Home(name)
     with failure.explained(home):
         if not inventory.is_cluster(home):
-            return remove_orphan(home, progress)
+            return _stop_compose(home, progress, purge=purge) or remove_orphan(home, progress)
         with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
             return take_down(home, progress, purge=purge, grace_period=grace_period)
 
@@ -61,11 +60,25 @@ def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: floa
         if purge:
             with_pod_owners(home, lambda: _purge(home, progress), is_rootless=is_rootless)
         return purge
+    if spec and "compose" in spec.settings:
+        was_running = _stop_compose(home, progress, purge=purge)
+        if purge:
+            kubeconfig.forget(home)
+            _purge(home, progress)
+        return was_running or purge
     if spec and home.processes_recorded() and (former := origin.former(home.path)):
         _clean_up_former_place(home, spec, former, progress)
     return with_pod_owners(
         home, lambda: _take_down(home, spec, progress, grace_period, purge=purge), is_rootless=is_rootless
     )
+
+
+def _stop_compose(home: Home, progress: Progress, *, purge: bool) -> bool:
+    if not (provider := compose_provider(home)):
+        return False
+    from minik8s.cluster.operations import _composeup
+
+    return _composeup.down(provider, progress, purge=purge)
 
 
 def _is_unclaimed_copy(home: Home) -> bool:
@@ -330,18 +343,6 @@ def wait_for_pod_removal(removing: "dict[str, subprocess.Popen[str]]") -> list[s
         if process.returncode:
             lines = errors.strip().splitlines() or ["failed"]
             problems.append(f"the pods of {node}: {lines[-1]}")
-    return problems
-
-
-def remove_secret_volumes(root_dir: Path) -> list[str]:
-    """Remove a stopped node's secret volumes that were on the disk instead of a tmpfs, and return any errors."""
-    problems = []
-    for plugin in _SECRET_PLUGINS:
-        for volume in root_dir.glob(f"pods/*/volumes/kubernetes.io~{plugin}/*"):
-            try:
-                shutil.rmtree(volume)
-            except OSError as error:
-                problems.append(f"the secret volume {volume}: {error.strerror or error}")
     return problems
 
 

@@ -12,17 +12,15 @@ import tempfile
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
+from minik8s.cluster.providers.registry import compose_provider, provider_of
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 
 ENGINES = ("docker", "podman")
 
 
 def store_flags(home: Home) -> list[str]:
     """Return the flags that point ``minik8s.kubelet.images`` at this cluster's image store."""
-    if not home.exists():
-        raise ClusterError(f"there is no cluster {home.name}: mk8s up makes one")
-    spec = Spec.load(home)
+    spec = provider_of(home).spec
     if spec.runtime == "native":
         return [f"--store={home.path / 'nodes' / '.images'}"]
     return [f"--engine={spec.runtime_endpoint(home)}"]
@@ -34,7 +32,7 @@ def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
     There is one store, and one more for each node with upstream's kubelet.
     """
     default_store = store_flags(home)
-    spec = Spec.load(home)
+    spec = provider_of(home).spec
     if "upstream" not in spec.settings:
         return _run_on(home, default_store, arguments, stdin)
     from minik8s.cluster.planning._upstream import selection
@@ -66,7 +64,7 @@ def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int
     def work() -> int:
         return subprocess.run(command, stdin=stdin, env=control.environment(), check=False).returncode
 
-    if not Spec.load(home).rootless:
+    if not provider_of(home).spec.rootless:
         return work()
     from minik8s.cluster.host.networking import rootless
 
@@ -90,8 +88,9 @@ def load(home: Home, source: str, tag: str = "") -> int:
         return run(home, "load", *tag_flags, "--", os.path.abspath(source))
     if can_only_be_a_file(source):
         raise ClusterError(f"{source}: there is no such file")
-    engine = _engine_with(source)
-    spec = Spec.load(home)
+    spec = provider_of(home).spec
+    provider = compose_provider(home)
+    engine = "docker" if provider and not tag and provider.project.has_image(source) else _engine_with(source)
     if engine == spec.runtime and not tag and "upstream" not in spec.settings:
         print(f"{source}: the cluster's nodes use this engine and have it already")
         return 0

@@ -1,31 +1,22 @@
 """Adds, removes and reboots the nodes of a running cluster (``mk8s node``)."""
 
 import signal
-from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.registry import compose_provider, host_provider, provider_of
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Settings, Spec
 
-T = TypeVar("T")
 #: The position of the node's name in an entry of the setting ``published``.
 _PUBLISHED_NODE = 3
-
-
-def _in_host_network(home: Home, spec: Spec, work: Callable[[], T]) -> T:
-    """Run ``work`` in the network namespace that holds the cluster's bridge."""
-    if not spec.rootless:
-        return work()
-    from minik8s.cluster.host.networking import rootless
-
-    return rootless.inside_host_network(home, work)
 
 
 def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
@@ -39,16 +30,41 @@ def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
     return spec.nodes + max(0, missing - len(removed)), {"removed": removed[missing:]} if removed else {}
 
 
+def shrinkable(home: Home) -> Provider:
+    """Return the provider of a cluster whose nodes can be removed from here. Raises ClusterError."""
+    if provider := compose_provider(home):
+        provider.require_running()
+        provider.project.require_compose()
+        if len(provider.spec.node_names) == 1:
+            raise ClusterError("a Compose cluster needs one node: add another first, with mk8s node add")
+        return provider
+    return host_provider(home, running(home))
+
+
 def running(home: Home) -> Spec:
-    """Load and return a cluster's spec. Raises ClusterError if it is not running, or if this host only joined it."""
-    if not home.exists():
-        raise ClusterError(f"there is no cluster {home.name}")
-    spec = Spec.load(home)
+    """Return the spec of a cluster whose supervisor runs on this host, which created it. Raises ClusterError."""
+    spec = provider_of(home).spec
+    if "compose" in spec.settings:
+        raise ClusterError(
+            f"cluster {home.name} runs under Compose, whose network no other machine reaches; "
+            "for another node, use: mk8s node add"
+        )
     if "joined" in spec.settings:
         raise ClusterError("this machine joined the cluster: run this command on the first machine")
     if not control.supervisor_alive(home):
         raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
     return spec
+
+
+def enter(home: Home, node: str, command: list[str]) -> int:
+    """Run a command or a shell on a node, as :meth:`Provider.enter` does."""
+    provider = provider_of(home)
+    if node not in provider.spec.node_names:
+        known = ", ".join(provider.spec.node_names) or "none at all"
+        raise ClusterError(f"cluster {home.name} has no node {node} on this machine, but {known}")
+    if not provider.is_running():
+        raise ClusterError(f"cluster {home.name} does not run: {provider.start_command}")
+    return provider.enter(node, command)
 
 
 async def is_unreachable_remote(home: Home, node: str) -> bool:
@@ -59,7 +75,7 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     from minik8s.apimachinery import hollow, meta
     from minik8s.kubeclient import Client, Config
 
-    async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-node") as client:
+    async with Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-node") as client:
         node_list = await client.resource("v1", "nodes").list()
     nodes = {meta.name(obj): obj for obj in node_list["items"]}
     if node in nodes and hollow.LABEL in meta.labels(nodes[node]):
@@ -69,7 +85,7 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     nodes = {name: obj for name, obj in nodes.items() if hollow.LABEL not in meta.labels(obj)}
     if node not in nodes:
         raise ClusterError(f"cluster {home.name} has no node {node}, but {', '.join(sorted(nodes)) or 'none at all'}")
-    spec = Spec.load(home)
+    spec = provider_of(home).spec
     if node in spec.node_names:
         _refuse_control_plane(spec, node)
         return False
@@ -90,7 +106,7 @@ async def volumes(home: Home, node: str) -> list[str]:
     """List the claims whose PersistentVolumes are stored only on this node."""
     from minik8s.kubeclient import Client, Config
 
-    async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-node") as client:
+    async with Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-node") as client:
         listed = await client.resource("v1", "persistentvolumes").list()
     return sorted(_claim(volume) for volume in listed["items"] if _is_pinned_to(volume, node))
 
@@ -112,9 +128,12 @@ def _claim(volume: dict[str, Any]) -> str:
 def remove(home: Home, node: str) -> None:
     """Remove a drained local node: its processes, containers, network, directory and credentials."""
     with home.locked(lambda: None):
+        if provider := compose_provider(home):
+            provider.remove_node(node)
+            return
         spec = running(home)
         _refuse_control_plane(spec, node)
-        _in_host_network(home, spec, lambda: _remove(home, spec, node))
+        provider_of(home).in_network(lambda: _remove(home, spec, node))
 
 
 def _remove(home: Home, spec: Spec, node: str) -> None:
@@ -144,6 +163,9 @@ def reboot(home: Home, node: str) -> None:
     """Simulate a node's power cycle: kill its processes and containers, and let the supervisor restart them."""
     from minik8s.cluster.operations import down
 
+    if provider := compose_provider(home):
+        provider.reboot(node)
+        return
     spec = running(home)
     supervisor = pidfile.load(home.run / "supervisor.pid")
     assert supervisor
@@ -152,8 +174,8 @@ def reboot(home: Home, node: str) -> None:
         for part in NODE_COMPONENTS:
             if record := pidfile.load(home.run / f"{part}-{node}.pid"):
                 record.kill(signal.SIGKILL)
-        problems = _in_host_network(
-            home, spec, lambda: down.wait_for_pod_removal(down.start_removing_pods(spec, home, [node]))
+        problems = provider_of(home).in_network(
+            lambda: down.wait_for_pod_removal(down.start_removing_pods(spec, home, [node]))
         )
     finally:
         supervisor.kill(signal.SIGCONT)
@@ -165,12 +187,12 @@ async def delete_node(home: Home, node: str) -> None:
     """Delete a Node object, this host's route to its pods, and the node's etcd member if it has one."""
     from minik8s.kubeclient import ApiError, Client, Config
 
-    spec = Spec.load(home)
+    spec = provider_of(home).spec
     if "store" in spec.settings:
         from minik8s.cluster.machines import store
 
         await store.remove(home, f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}", node)
-    async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-node") as client:
+    async with Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-node") as client:
         nodes = client.resource("v1", "nodes")
         try:
             await nodes.delete(node)
@@ -179,4 +201,4 @@ async def delete_node(home: Home, node: str) -> None:
                 raise
         remaining = (await nodes.list())["items"]
     if spec.bridged:
-        _in_host_network(home, spec, lambda: network.sync_routes(spec, remaining))
+        provider_of(home).in_network(lambda: network.sync_routes(spec, remaining))

@@ -16,10 +16,10 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import _datadirs, _livestore, _localize, _rejoin, snapshots
 from minik8s.cluster.operations._datadirs import Contents, DamagedStore
-from minik8s.cluster.planning import joined
-from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import disk, failure, origin, pidfile
+from minik8s.cluster.providers.interface import DOWN
+from minik8s.cluster.providers.registry import provider_of, store_members
+from minik8s.cluster.state import disk, failure, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -70,20 +70,15 @@ def local_spec(home: Home) -> Spec:
     spec = Spec.load(home)
     if "joined" in spec.settings:
         raise ClusterError("this machine joined a cluster: run this on the machine that created it")
-    if "layout" in spec.settings:
-        raise ClusterError(
-            f"cluster {home.name} has --layout kubeadm, so its store runs in a pod: "
-            "use etcdctl snapshot save and restore on its control-plane node (docs/user/kubeadm-layout.md)"
-        )
-    if not spec.members:
+    if not store_members(home):
         raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save and restore")
     return spec
 
 
 def examine(home: Home, spec: Spec) -> Report:
     """Read every member: through its API if it answers, else from its files."""
-    report = Report(spec.members)
-    for member in spec.members:
+    report = Report(list(store_members(home)))
+    for member in report.members:
         try:
             report.readable[member] = _read_member(home, member)
         except DamagedStore as error:
@@ -142,9 +137,10 @@ def _read_member(home: Home, member: str) -> Contents:
 
 
 def _read_files(home: Home, member: str) -> Contents:
-    if not _datadirs.has_data(home.etcd(member)):
-        raise DamagedStore(f"{home.etcd(member)}: the data is missing")
-    return _datadirs.read(home, home.etcd(member))
+    directory = _datadirs.directory_of(home, member)
+    if not _datadirs.has_data(directory):
+        raise DamagedStore(f"{directory}: the data is missing")
+    return _datadirs.read(home, directory)
 
 
 async def _read_live(home: Home, member: str, *, serializable: bool = True) -> dict[str, bytes] | None:
@@ -158,7 +154,7 @@ async def _read_live(home: Home, member: str, *, serializable: bool = True) -> d
 
 
 def _is_alive(home: Home, member: str) -> bool:
-    return pidfile.running(home, member) is not None
+    return provider_of(home).states().get(member, DOWN) != DOWN
 
 
 def _corrupt_keys(values: Mapping[str, bytes]) -> set[str]:
@@ -225,6 +221,8 @@ def newest_of_quorum(home: Home, spec: Spec) -> Contents:
 def prepare(home: Home, spec: Spec, progress: Progress) -> None:
     """Convert what ``etcdctl snapshot restore`` made, and refuse to start members that would lose the others' data."""
     _datadirs.finish_rebuild(home)
+    if not spec.members:
+        return
     with_data = [member for member in spec.members if _datadirs.has_data(home.etcd(member))]
     restored = [member for member in with_data if _datadirs.is_in_etcd_format(home.etcd(member))]
     missing = [member for member in spec.members if member not in with_data]
@@ -277,25 +275,21 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
     if "://" in source or "joined" in spec.settings:
         return _repair_through(home, spec, source or spec.settings["joined"].get("store", ""), progress)
     with _locked(home, progress) as spec:
-        if source and source not in spec.members:
-            raise ClusterError(f"--from {source}: the members are {', '.join(spec.members)}")
+        if source and source not in store_members(home):
+            raise ClusterError(f"--from {source}: the members are {', '.join(store_members(home))}")
         report = examine(home, spec)
         if not source and not report.damaged:
             if report.corrupt:
                 raise ClusterError("\n".join(problems(home, report)))
             return False
-        with _store_stopped(home, spec.members) as was_running:
+        with _store_stopped(home, list(store_members(home))) as was_running:
             _replace_members(home, spec, examine(home, spec) if was_running else report, source, progress)
     return True
 
 
 def _repair_through(home: Home, spec: Spec, client_url: str, progress: Progress) -> bool:
     """Replace this machine's damaged members while those elsewhere keep running."""
-    if "joined" in spec.settings:
-        spec = joined.local_view(spec)
-        peer_urls = dict.fromkeys(spec.members, joined.peer_url(spec)) if joined.is_control_plane(spec) else {}
-    else:
-        peer_urls = _datadirs.peer_urls(spec)
+    peer_urls = _datadirs.peer_urls(home, spec)
     if not peer_urls:
         raise ClusterError("this machine has no store member")
     if not client_url.startswith("https://"):
@@ -335,7 +329,7 @@ def delete(home: Home, keys: list[str], progress: Progress) -> None:
         for key in keys:
             if key not in corrupt:
                 raise ClusterError(f"{key} is not a corrupt object; mk8s store check --name {home.name} lists those")
-        with _store_stopped(home, spec.members):
+        with _store_stopped(home, list(store_members(home))):
             contents = newest_of_quorum(home, spec)
             _refuse_remote_members(home, spec, contents)
             _rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
@@ -355,7 +349,7 @@ def restore_snapshot(home: Home, saved: snapshots.Snapshot, keys: list[str], pro
             raise ClusterError(f"the snapshot's copy of {min(corrupt)} is corrupt; nothing was restored: use another")
         if not keys and (member := answering_member(home, spec)):
             return asyncio.run(_restore_live(home, member, saved))
-        with _store_stopped(home, spec.members):
+        with _store_stopped(home, list(store_members(home))):
             contents = newest_of_quorum(home, spec) if keys else examine(home, spec).newest()
             changes = {key: saved[key] for key in keys} or _differences(saved, contents.values if contents else {})
             if contents:
@@ -426,20 +420,10 @@ def _rebuild_from(
 @contextlib.contextmanager
 def _store_stopped(home: Home, members: list[str]) -> Iterator[bool]:
     """Keep the members stopped during the block, and yield whether the cluster is running. Its pods keep running."""
-    if not control.supervisor_alive(home):
-        if any(_is_alive(home, member) for member in members):
-            raise ClusterError(f"the store runs without a supervisor; stop it first: mk8s down --name {home.name}")
-        yield False
-        return
-    control.ask_once(home, {"do": "remove", "names": members})
-    try:
-        records = {member: pidfile.load(home.run / f"{member}.pid") for member in members}
-        pidfile.await_killed({member: record for member, record in records.items() if record})
-        yield True
-    finally:
-        control.ask_once(home, {"do": "reload", "as_it_is": True})
+    with provider_of(home).stopped(members) as is_running:
+        yield is_running
     deadline = time.monotonic() + _START_TIMEOUT
-    while not all(asyncio.run(_answers(home, member)) for member in members):
+    while is_running and not all(asyncio.run(_answers(home, member)) for member in members):
         if time.monotonic() > deadline:
             raise ClusterError(
                 f"the store was rebuilt, but does not answer; see the logs in {home.logs}{disk.hint(home)}"
@@ -449,7 +433,7 @@ def _store_stopped(home: Home, members: list[str]) -> Iterator[bool]:
 
 def answering_member(home: Home, spec: Spec) -> str:
     """Return a member that is running and part of a quorum; empty if there is none."""
-    running = (member for member in spec.members if _is_alive(home, member))
+    running = (member for member in store_members(home) if _is_alive(home, member))
     return next((member for member in running if asyncio.run(_answers(home, member))), "")
 
 

@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import orjson
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
 if TYPE_CHECKING:
@@ -226,12 +226,11 @@ def store(home: Home, member: str = "") -> "Client":
     from minik8s.componentbase.auth.kubeconfigfile import ConfigError
     from minik8s.kubeclient import Client, Config
 
-    spec = Spec.load(home)
+    members = store_members(home)
     pki = home.pki
-    if not spec.members:
-        store_kind = "a store in a pod" if "layout" in spec.settings else "an external etcd"
-        raise ClusterError(f"cluster {home.name} uses {store_kind}: use etcdctl snapshot save")
-    address = f"https://127.0.0.1:{spec.port(f'{member or spec.members[0]}/client')}"
+    if not members:
+        raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save")
+    address = members[member or next(iter(members))].client_url
     certificate, key = (pki / f"apiserver-etcd-client.{suffix}" for suffix in ("crt", "key"))
     config = Config(address, (pki / "etcd/ca.crt").read_bytes(), certificate.read_bytes(), key.read_bytes())
     try:

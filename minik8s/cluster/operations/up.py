@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.host import hostchecks
+from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations import _datadirs, _relocation, orphans
+from minik8s.cluster.operations import _datadirs, _relocation, membership, orphans
 from minik8s.cluster.operations._allocation import allocate_network, check_subnet
 from minik8s.cluster.operations._desiredspec import desired_spec
 from minik8s.cluster.operations._options import UpOptions
@@ -23,7 +23,8 @@ from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import failure, inventory, pidfile
+from minik8s.cluster.providers.registry import compose_provider
+from minik8s.cluster.state import failure, inventory, pidfile, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clock, optional
@@ -81,9 +82,49 @@ def up(options: UpOptions, progress: Progress) -> Result:
         stored = Spec.load(home) if home.exists() else None
         if stored is None and not home.temporary:
             _remove_predecessor(home, progress)
+        if _uses_compose(options, stored, progress):
+            from minik8s.cluster.operations import _composeup
+
+            return Result(home, *_composeup.up(options, home, progress))
         if _needs_user_namespace(options, stored):
             return _up_rootless(options, home, stored, progress)
         return _up(options, home, stored, progress, network.netns_error())
+
+
+def add_node(home: Home, progress: Progress) -> str:
+    """Add a node on this machine to a running cluster, wait until it is Ready, and return its name."""
+    if provider := compose_provider(home):
+        with home.locked(lambda: None):
+            provider.require_running()
+            return provider.add_node(progress)
+    before = membership.running(home).node_names
+    [new] = set(up(UpOptions(home.name, nodes=len(before) + 1), progress).spec.node_names) - set(before)
+    return new
+
+
+def _uses_compose(options: UpOptions, stored: Spec | None, progress: Progress) -> bool:
+    """Return whether Compose runs the cluster: as before, as asked, or because only there can its pods run."""
+    if options.provider not in (None, "supervisor", "compose"):
+        raise ClusterError(f"--provider {options.provider}: use supervisor or compose")
+    if stored:
+        provider = "compose" if "compose" in stored.settings else "supervisor"
+        if options.provider not in (None, provider):
+            raise ClusterError(f"cluster {options.name} was made with --provider {provider}: choose another --name")
+        return provider == "compose"
+    if selection.CLONE_VARIABLE in os.environ and not options.parent:
+        raise ClusterError("this container is part of a cluster already: apply manifests with mk8s apply -f FILE")
+    if options.provider or options.parent or (system.LINUX and (options.runtime or not _lacks_user_namespaces())):
+        return options.provider == "compose"
+    from minik8s.cluster.operations import _composeup
+
+    is_possible = _composeup.is_possible(options)
+    if is_possible:
+        progress.note("containers cannot run directly on this machine, so the cluster runs in Docker")
+    return is_possible
+
+
+def _lacks_user_namespaces() -> bool:
+    return not has_root() and remedies.apparmor_restricts() and bool(hostchecks._unshare_error())
 
 
 def _remove_predecessor(home: Home, progress: Progress) -> None:
@@ -255,16 +296,11 @@ def _running_components(home: Home) -> set[str]:
 
 
 def _end_faults(startup: _Startup) -> None:
-    """Undo ``mk8s pause`` and ``mk8s partition``: a cluster with such a fault would never become ready."""
     if not startup.running_components:
         return
     from minik8s.cluster.operations import faults  # a new cluster does not need this import
 
-    for name in faults.resume_all(startup.home):
-        startup.progress.done(f"resumed {name}, which was paused")
-    for node in faults.partitioned(startup.home):
-        faults.heal(startup.home, node)
-        startup.progress.done(f"reconnected {node}, which was partitioned")
+    faults.end_all(startup.home, startup.progress)
 
 
 def _vacate_swapped_nodes(startup: _Startup) -> None:

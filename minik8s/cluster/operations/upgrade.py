@@ -5,21 +5,17 @@ follow in start order, each once the previous one is healthy. Containers outlive
 at the API server's port. If interrupted, the cluster keeps running with mixed versions.
 """
 
-import asyncio
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import boot
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations.readiness import all_healthy
 from minik8s.cluster.operations.up import UpOptions, start
-from minik8s.cluster.planning.fullplan import full_plan
-from minik8s.cluster.planning.parts import Process
-from minik8s.cluster.processes import control
+from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -30,18 +26,12 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
     seconds.
     """
     with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
-        if not home.exists():
-            raise ClusterError(f"there is no cluster {home.name}")
-        if not any(pidfile.running(home, name) for name in home.processes_recorded()):
-            raise ClusterError(f"cluster {home.name} is not running: mk8s up --name {home.name} starts this version")
+        provider = provider_of(home)
+        if not provider.is_running():
+            raise ClusterError(f"cluster {home.name} is not running: {provider.start_command} starts this version")
         if full_disk := disk.problem(home):  # new processes could not start
             raise ClusterError(f"nothing was upgraded: {full_disk}")
-        spec = Spec.load(home)
-        if "layout" in spec.settings:
-            raise ClusterError(
-                f"cluster {home.name} has --layout kubeadm, whose nodes load minik8s when they start; to upgrade it: "
-                f"mk8s down --name {home.name} && mk8s up --name {home.name}"
-            )
+        spec = provider.spec
         if spec.rootless:
             from minik8s.cluster.host.networking import rootless
 
@@ -53,15 +43,11 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
 
 
 def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
-    with _uninterrupted():
-        kill_supervisor(home)
-        _take_over(home, spec, progress, timeout)
-    plan = full_plan(Spec.load(home), home)
-    on_demand = [process for process in plan.on_demand if pidfile.running(home, process.name)]
-    for process in sorted(plan.processes + on_demand, key=lambda process: process.tier):
-        control.ask_once(home, {"do": "replace", "name": process.name})
-        asyncio.run(_await_healthy(home, process, progress, timeout))
-        progress.done(f"{process.name} runs {process.program or BUILD}")
+    if home.processes_recorded():
+        with _uninterrupted():
+            kill_supervisor(home)
+            _take_over(home, spec, progress, timeout)
+    provider_of(home).upgrade(progress, timeout)
 
 
 @contextmanager
@@ -110,14 +96,3 @@ def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> No
     finally:
         ports.release()
     progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")
-
-
-async def _await_healthy(home: Home, process: Process, progress: Progress, timeout: float) -> None:
-    try:
-        async with asyncio.timeout(timeout), progress.spinning(f"waiting for {process.name}"):
-            await all_healthy(home, [process])
-    except TimeoutError:
-        raise ClusterError(
-            f"the new {process.name} is not healthy after {timeout:g} s: see {home.log(process.name)}. "
-            "The remaining processes still run the previous version; to roll back, run that version's mk8s upgrade"
-        ) from None

@@ -71,10 +71,12 @@ def redirect_clients(cluster_plan: Plan, spec: Spec) -> None:
 
 
 def _ordinary_plan(spec: Spec, home: Home) -> Plan:
-    """Plan a cluster with one store member and the standard ports, whose API server's port is published."""
+    """Plan a cluster with one store member and the standard ports, whose API and store are published."""
     relay = ["tcp", "127.0.0.1", spec.port("apiserver-0"), control_plane(spec), API_PORT]
     settings = spec.settings.copy()
     settings["published"] = [relay, *settings.get("published", [])]
+    if "etcd-0/client" in spec.ports:  # a cluster that an older release started has none
+        settings["published"].append(["tcp", "127.0.0.1", spec.port("etcd-0/client"), control_plane(spec), 2379])
     inner = replace(spec, etcd=1, settings=settings)
     inner.ports = inner.preferred_ports() | {"published": spec.port("published")}
     result = ordinary.plan(inner, home)

@@ -82,3 +82,16 @@ class Plan:
     certificates: list[Request] = field(default_factory=list)
     identities: list[Identity] = field(default_factory=list)
     on_demand: list[Process] = field(default_factory=list)
+
+
+#: The health URL of each component that has a network of its own, and so the standard port.
+STANDARD_READYZ = {
+    "etcd": "http://127.0.0.1:2381/readyz",
+    "apiserver": "https://127.0.0.1:6443/readyz",
+    "scheduler": "https://127.0.0.1:10259/readyz",
+    "controllers": "https://127.0.0.1:10257/readyz",
+    "kubelet": "https://127.0.0.1:10250/readyz",
+    "proxy": "http://127.0.0.1:10256/readyz",
+    "ingress": "http://127.0.0.1:10254/readyz",
+    "cloud": "http://127.0.0.1:10258/readyz",
+}

@@ -205,8 +205,10 @@ def _bypass_http_proxy() -> None:
 
 
 def import_ahead(package: str) -> None:
-    """Import every module that ``<package>.__main__`` imports, including inside functions, without running it."""
-    spec = importlib.util.find_spec(f"{package}.__main__") if package else None
+    """Import every module that ``python -m package`` imports, including inside functions, without running it."""
+    spec = importlib.util.find_spec(package) if package else None
+    if spec and spec.submodule_search_locations:
+        spec = importlib.util.find_spec(f"{package}.__main__")
     if spec is None or spec.origin is None:
         return
     for node in ast.walk(ast.parse(Path(spec.origin).read_text())):

@@ -254,3 +254,17 @@ def remove_tree(path: Path) -> None:
                 if not directory.is_symlink():
                     directory.chmod(stat.S_IRWXU)
         shutil.rmtree(path)
+
+
+def remove_secret_volumes(root_dir: Path) -> list[str]:
+    """Remove a stopped node's secret volumes that were on the disk instead of a tmpfs, and return any errors."""
+    import shutil
+
+    problems = []
+    for plugin in ("secret", "projected"):
+        for volume in root_dir.glob(f"pods/*/volumes/kubernetes.io~{plugin}/*"):
+            try:
+                shutil.rmtree(volume)
+            except OSError as error:
+                problems.append(f"the secret volume {volume}: {error.strerror or error}")
+    return problems

@@ -1,13 +1,22 @@
 """Selects the cluster for a command that names none: ``default`` if it exists, else the only one.
 
-Running clusters take precedence over stopped ones. Every command imports this module, so it imports little.
+Running clusters take precedence over a clone's Compose cluster, and that over stopped ones. Every command imports this
+module, so it imports little.
 """
 
+import contextlib
 import os
 
+import minik8s
 from minik8s.cluster import ClusterError
 
 DEFAULT = "default"
+#: The name of the cluster that ``docker compose up`` runs in a clone, unless one in ``$MK8S_HOME`` has it.
+COMPOSE = "compose"
+#: Set in Compose's ``admin`` container, to where the clone is mounted.
+CLONE_VARIABLE = "MK8S_CLONE"
+#: Set in the container in which a command runs beside the data of a Compose cluster.
+TOOLBOX_VARIABLE = "MK8S_TOOLBOX"
 
 
 def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = False) -> str:
@@ -23,6 +32,9 @@ def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = Fal
         names = sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
     except OSError:
         names = []
+    may_be_the_clone = not also_stopped and COMPOSE not in names and clone_kubeconfig()
+    if may_be_the_clone and not any(_is_running(f"{folder}/{name}") for name in names):
+        return COMPOSE
     if len(names) > 1 and not also_stopped:
         names = [name for name in names if _is_running(f"{folder}/{name}")] or names
     if DEFAULT in names or not names:
@@ -33,10 +45,38 @@ def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = Fal
     raise ClusterError(f"there are several clusters; say which one you mean:{choices}")
 
 
+def clone() -> str:
+    """Return the clone that ``$KUBECONFIG`` is in, or ours if we run in it; else an empty string.
+
+    No other working directory counts: a stranger's kubeconfig can run programs.
+    """
+    if mounted := os.environ.get(CLONE_VARIABLE):
+        return mounted
+    kubeconfig = os.environ.get("KUBECONFIG")
+    candidates = [os.path.dirname(os.path.abspath(kubeconfig))] if kubeconfig else []
+    checkout = os.path.dirname(os.path.dirname(os.path.realpath(minik8s.__file__)))
+    with contextlib.suppress(OSError):  # the working directory was deleted
+        if f"{os.getcwd()}/".startswith(f"{checkout}/"):
+            candidates.append(checkout)
+    files = ("docker-compose.yml", "small.yml")
+    return next((path for path in candidates if all(os.path.exists(f"{path}/{file}") for file in files)), "")
+
+
+def clone_kubeconfig() -> str:
+    """Return the kubeconfig of the :func:`clone`'s cluster, which has one while it runs; else an empty string."""
+    if os.environ.get(CLONE_VARIABLE):
+        return os.path.expanduser("~/.kube/config")
+    if directory := clone():
+        with contextlib.suppress(OSError), open(f"{directory}/kubeconfig", "rb") as file:
+            if b"mk8s-compose" in file.read():
+                return file.name
+    return ""
+
+
 def _is_running(folder: str) -> bool:
     from pathlib import Path
 
     from minik8s.cluster.state import pidfile
 
     record = pidfile.load(Path(folder, "run", "supervisor.pid"))
-    return record is not None and record.alive
+    return record.alive if record else os.path.exists(f"{folder}/compose/kubeconfig")

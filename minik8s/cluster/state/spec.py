@@ -96,6 +96,7 @@ Settings = TypedDict(
         "hollow": dict[str, str],  # the hollow kubelet's flags, by name; "nodes" is the total of all its processes
         "upstream": dict[str, str],  # component or process name -> the upstream binary that runs in its place
         "layout": str,  # kubeadm: nodes have their own files, and the store and the control plane run in pods
+        "compose": dict[str, str],  # Compose runs the cluster, with these variables
         "joined": JoinedSettings,  # present on a host that joined
     },
     total=False,
@@ -354,6 +355,8 @@ class Spec:
         ports |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
         if "controllers" in self.settings.get("upstream", {}):
             ports["provisioner"] = 10261
+        if "layout" in self.settings:
+            ports["etcd-0/client"] = 2379
         if "machines" in self.settings:
             ports["keeper"] = 10253
         if self.rootless:

@@ -19,7 +19,7 @@ LINUX = sys.platform == "linux"
 #: The error message for a request to run real pods on another system.
 NO_CONTAINERS = (
     "pods that run containers need Linux: use hollow nodes (mk8s up --hollow-nodes 1; in pytest, hollow_nodes=1), "
-    "or run the cluster with docker compose up"
+    "or start Docker and run mk8s up --provider compose"
 )
 #: The clock ticks in a second.
 TICKS = os.sysconf("SC_CLK_TCK")

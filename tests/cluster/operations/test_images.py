@@ -70,5 +70,5 @@ def test_docker_runtime_needs_no_load_of_a_docker_image(home: Home, capfd: pytes
 
 
 def test_load_without_a_cluster_suggests_mk8s_up(tmp_path: Path) -> None:
-    with pytest.raises(ClusterError, match="there is no cluster none: mk8s up makes one"):
+    with pytest.raises(ClusterError, match=r"there is no cluster none .*mk8s up"):
         images.load(Home("none", tmp_path), "-")

@@ -67,7 +67,7 @@ def test_a_damaged_member_says_why_in_one_line(tmp_path: Path, damage, diagnosis
 )
 def test_saving_names_the_full_disk_that_stopped_the_store(tmp_path: Path, monkeypatch, save) -> None:
     home = stopped_cluster(tmp_path)
-    monkeypatch.setattr("minik8s.cluster.processes.control.supervisor_alive", lambda home: True)
+    monkeypatch.setattr("minik8s.cluster.providers._supervised.SupervisedProvider.is_running", lambda self: True)
     monkeypatch.setattr("minik8s.componentbase.host.diskspace.is_full", lambda path: True)
     with pytest.raises(ClusterError, match=r"does not answer.*\nno space left in"):
         save(home)
@@ -150,5 +150,5 @@ def test_status_names_the_full_disk_that_keeps_it_from_examining_a_member(tmp_pa
 
     home = stopped_cluster(tmp_path)
     monkeypatch.setattr("tempfile.mkdtemp", no_space)
-    [problem] = status._damaged_members(home, [status._down_row("etcd-0", "", {})])
+    [problem] = status._damaged_members(home, [status.Row("etcd-0", 0, "", "down", 0, 2, 0.0)])
     assert problem.startswith(f"cannot examine the store: no space left in {home.path.parent} ")

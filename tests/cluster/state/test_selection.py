@@ -44,3 +44,19 @@ def test_default_wins_among_several_clusters_else_the_error_lists_them() -> None
         selection.cluster(None)
     make("default", running=True)
     assert selection.cluster(None) == "default"
+
+
+def test_a_clones_cluster_is_selected_through_kubeconfig_but_never_for_deletion(tmp_path, monkeypatch):
+    for name in ("docker-compose.yml", "small.yml", "kubeconfig"):
+        (tmp_path / name).write_text("mk8s-compose")
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    monkeypatch.chdir(tmp_path)
+    assert selection.cluster(None) == "default"
+
+    monkeypatch.setenv("KUBECONFIG", "kubeconfig")
+    assert selection.cluster(None) == "compose"
+    assert selection.cluster(None, also_stopped=True) == "default"
+
+    (tmp_path / "kubeconfig").unlink()
+    assert selection.cluster(None) == "default"

@@ -3,8 +3,9 @@
 The supervisor runs only the kubelets, and a relay from the machine's loopback to the API server. The kubelets run the
 rest. Other clusters import nothing of this package. Read in this order:
 
-- :mod:`.plan`: the supervisor's processes, and the flags of the components in pods
-- :mod:`.filesystem`: a node's mount namespace; :mod:`.programs`: how our programs get into it
+- :mod:`.provider`: finds, probes and replaces the components in pods
+- :mod:`planning._kubeadm`: the supervisor's processes, and the flags of the components in pods
+- :mod:`host._filesystem`: a node's mount namespace; :mod:`.programs`: how our programs get into it
 - :mod:`.nodefiles`: what kubeadm would write on a node, including the :mod:`.staticpods` and the :mod:`.initscript`
 - :mod:`.addons`: the proxy's DaemonSet and the DNS Deployment
 - :mod:`.provisioning` and :mod:`.checks`: the steps that ``up`` takes, and what it refuses

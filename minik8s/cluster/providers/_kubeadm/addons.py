@@ -2,7 +2,8 @@
 
 import asyncio
 import contextlib
-from datetime import datetime
+from datetime import UTC, datetime
+from pathlib import Path
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -15,7 +16,7 @@ from minik8s.cluster.providers._kubeadm import staticpods
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, Spec
 from minik8s.componentbase.formats import yamlwriter
-from minik8s.kubeclient import ApiError, Client, InformerFactory
+from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 
 _NAMESPACE = "kube-system"
 _RBAC = "rbac.authorization.k8s.io"
@@ -46,6 +47,15 @@ async def install(spec: Spec, home: Home, client: Client, progress: Progress) ->
             if not error.conflict:
                 raise
             progress.note(f"{obj['kind']} {name} has your changes and is kept; to reset it, delete it and run up again")
+
+
+async def restart_dns(kubeconfig: Path) -> None:
+    """Start a rolling update of the DNS servers, as ``kubectl rollout restart`` does."""
+    metadata = {"annotations": {"kubectl.kubernetes.io/restartedAt": datetime.now(UTC).isoformat()}}
+    async with Client(Config.load(str(kubeconfig)), user_agent="mk8s-upgrade") as client:
+        deployments = client.resource("apps/v1", "deployments")
+        for deployment in (await deployments.list(_NAMESPACE, label_selector="k8s-app=kube-dns"))["items"]:
+            await deployments.patch(meta.name(deployment), {"spec": {"template": {"metadata": metadata}}}, _NAMESPACE)
 
 
 async def await_pods(

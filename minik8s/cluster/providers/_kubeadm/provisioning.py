@@ -99,15 +99,27 @@ def _write_files(spec: Spec, home: Home, node: str, flags: dict[str, Flags], pro
     previous = statefile.load(record, orjson.loads) or {}
     files = nodefiles.of_node(spec, home, node, flags)
     outdated = {path: file for path, file in files.items() if _digest(file.content) != previous.get(path)}
-    if not outdated:
+    place = {"subnet": f"{spec.host_address.rpartition('.')[0]}.", "directory": f"{home.path.resolve()}/"}
+    if not outdated and place.items() <= previous.items():
         return set()
     durable = not home.temporary
     written = filesystem.inside(spec.namespace(node), partial(_write_unchanged, outdated, previous, durable=durable))
+    moves = {previous[key]: value for key, value in place.items() if previous.get(key, value) != value}
     for path in sorted(outdated.keys() - written):
+        filesystem.inside(spec.namespace(node), partial(_follow_move, Path(path), moves))
         progress.note(f"{path} on {node} has your changes and is kept; its new version is in {_beside(path)}")
     digests = {path: _digest(file.content) for path, file in files.items()}
-    statefile.save(record, orjson.dumps(digests), durable=durable)
+    statefile.save(record, orjson.dumps(digests | place), durable=durable)
     return written
+
+
+def _follow_move(file: Path, moves: dict[str, str]) -> None:
+    """Replace the former subnet and directory in a file that the administrator changed: they may be another's now."""
+    if moves and file.is_file():
+        content = file.read_bytes()
+        for old, new in moves.items():
+            content = content.replace(os.fsencode(old), os.fsencode(new))
+        statefile.write(file, content, mode=file.stat().st_mode & 0o777)
 
 
 def _write_unchanged(files: dict[str, File], previous: dict[str, str], *, durable: bool) -> set[str]:

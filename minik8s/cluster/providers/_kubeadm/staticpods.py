@@ -1,11 +1,15 @@
-"""The control plane's static pods, with kubeadm's names, labels, volumes and requests, as pure functions."""
+"""The control plane's static pods, with kubeadm's names, labels, volumes and requests."""
+
+from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import _kubeadm as plan
 from minik8s.cluster.planning._kubeadm import Flags
 from minik8s.cluster.providers._kubeadm import programs
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.formats import reader
 from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 
 PKI = "/etc/kubernetes/pki"
@@ -57,6 +61,29 @@ def probes(endpoint: Object, *, live: str = "/livez") -> Object:
         "startupProbe": {"httpGet": ready, "periodSeconds": 1, "timeoutSeconds": 15, "failureThreshold": 240},
         "livenessProbe": {"httpGet": endpoint | {"path": live}, "timeoutSeconds": 15, "failureThreshold": 8},
     }
+
+
+def store_directory(node_files: Path) -> Path:
+    """Return where on this machine the store has its data, by its manifest, which the administrator may change."""
+    manifest = node_files / "layers/etc/upper/kubernetes/manifests/etcd.yaml"
+    root = node_files.resolve() / "root"
+    try:
+        path = _data_host_path(reader.load_file(str(manifest))["spec"]) if manifest.exists() else _ETCD_DATA
+    except (reader.ReadError, LookupError, TypeError, ValueError, AttributeError):
+        raise ClusterError(f"{manifest} names no --data-dir in a hostPath volume: correct it") from None
+    relative = path.lstrip("/")
+    if (root / relative).resolve() != root / relative:
+        raise ClusterError(f"the store's directory {path} is behind a symlink: use etcdctl in mk8s node shell")
+    return node_files / "root" / relative
+
+
+def _data_host_path(pod: Object) -> str:
+    container = pod["containers"][0]
+    words = container["command"] + container.get("args", [])
+    data_dir = Path(dict(word.split("=", 1) for word in words if "=" in word)["--data-dir"])
+    [mount] = [mount for mount in container["volumeMounts"] if data_dir.is_relative_to(mount["mountPath"])]
+    [volume] = [volume for volume in pod["volumes"] if volume["name"] == mount["name"]]
+    return str(volume["hostPath"]["path"] / data_dir.relative_to(mount["mountPath"]))
 
 
 def _etcd(flags: Flags, node: str, address: str) -> Object:

@@ -86,7 +86,7 @@ def _remove_pods(nodes: list[Path], on_host: str) -> None:
 
     Other volumes stay until ``docker compose down --volumes``.
     """
-    from minik8s.cluster.operations.down import remove_secret_volumes
+    from minik8s.cluster.state.inventory import remove_secret_volumes
 
     purge = [sys.executable, "-m", "minik8s.kubelet.cri.docker", "--purge", f"--endpoint={ENGINE}"]
     purge.append(f"--grace-period={_POD_GRACE_SECONDS}")

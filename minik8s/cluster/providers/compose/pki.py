@@ -9,6 +9,7 @@ renews only what is missing or near expiry.
 """
 
 import argparse
+import os
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -136,7 +137,8 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--name", default="compose", help="the cluster's name in kubeconfigs")
     parser.add_argument("--member", action="append", default=[], help="a member of the store")
     parser.add_argument("--apiserver", action="append", default=[], type=_named, metavar="NAME=ADDRESS")
-    parser.add_argument("--node", action="append", default=[], type=_named, metavar="NAME=ADDRESS")
+    added = [_named(node) for node in os.environ.get("MK8S_ADDED_NODES", "").split()]  # by mk8s node add
+    parser.add_argument("--node", action="append", default=added, type=_named, metavar="NAME=ADDRESS")
     parser.add_argument(
         "--addon",
         action="append",

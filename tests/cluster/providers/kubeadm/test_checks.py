@@ -1,14 +1,14 @@
 """What ``--layout kubeadm`` cannot do is refused, before anything is created or changed."""
 
-import shutil
+import json
 
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _relocation, backup, repair, snapshots
+from minik8s.cluster.operations import _relocation
 from minik8s.cluster.operations.up import UpOptions, up
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._kubeadm import checks
+from minik8s.cluster.providers._kubeadm import checks, staticpods
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -91,23 +91,18 @@ def test_existing_cluster_keeps_its_layout(tmp_path):
         up(UpOptions("demo", parent=tmp_path, layout="kubeadm"), QUIET)
 
 
-@pytest.mark.parametrize("relocate", [shutil.copytree, shutil.move])
-def test_copied_or_moved_cluster_is_refused_and_left_as_it_is(tmp_path, relocate):
-    home = stored(tmp_path / "first", spec_of())
-    relocate(tmp_path / "first", tmp_path / "second")
-    with pytest.raises(ClusterError, match=f"runs only in {home.path}"):
-        up(UpOptions("demo", parent=tmp_path / "second"), QUIET)
-    assert (tmp_path / "second/demo/location").read_text() == f"{home.path}\n"
+def test_the_stores_directory_follows_its_manifest_but_no_symlink(tmp_path):
+    pod = staticpods.pod_spec("etcd", ["etcd", "--data-dir=/data/new"], {"data": ("/data", "Directory")})
+    pod["volumes"][0]["hostPath"]["path"] = "/restored"
+    manifest = tmp_path / "layers/etc/upper/kubernetes/manifests/etcd.yaml"
+    manifest.parent.mkdir(parents=True)
+    manifest.write_text(json.dumps({"spec": pod}))
+    assert staticpods.store_directory(tmp_path) == tmp_path / "root/restored/new"
 
-
-def test_commands_on_the_store_point_to_etcdctl(tmp_path):
-    home = stored(tmp_path, spec_of())
-    for command in (
-        lambda: backup.save(home, tmp_path / "backup.tgz", QUIET),
-        lambda: repair.take_snapshot(home),
-        lambda: repair.repair(home, QUIET),
-        lambda: snapshots.store(home),
-    ):
-        with pytest.raises(ClusterError, match=r"in a pod: use etcdctl"):
-            command()
-    assert not (tmp_path / "backup.tgz").exists()
+    (tmp_path / "root").mkdir()
+    (tmp_path / "root/restored").symlink_to(tmp_path / "of-the-machine")
+    with pytest.raises(ClusterError, match="behind a symlink"):
+        staticpods.store_directory(tmp_path)
+    manifest.write_text("spec: [")
+    with pytest.raises(ClusterError, match="names no --data-dir"):
+        staticpods.store_directory(tmp_path)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import boot
+from minik8s.cluster.processes import boot
 from minik8s.cluster.state.home import Home
 
 

@@ -1,25 +1,17 @@
-"""``mk8s node shell``: runs a shell or a command in a node's namespaces, as ``nsenter`` does."""
-
-from __future__ import annotations
+"""Runs a shell or a command in a node's namespaces, as ``nsenter`` does."""
 
 import os
 import shutil
 import signal
 import socket
 import sys
-from typing import TYPE_CHECKING
 
-from minik8s.cli.local.lifecycle import parser_of
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network, rootless
-from minik8s.cluster.state import pidfile, selection
+from minik8s.cluster.host.networking import rootless
+from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import MACHINE_VARIABLES, MOUNT_NAMESPACES, Spec
-from minik8s.componentbase.host import system
+from minik8s.cluster.state.spec import MACHINE_VARIABLES, Spec
 from minik8s.componentbase.linux import syscalls
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.local import NodeShellOptions
 
 #: In the order of entering: the user namespace gives the right to enter the others.
 _NAMESPACES = ("user", "cgroup", "ipc", "uts", "net", "mnt")
@@ -33,59 +25,17 @@ _MAX_SOCKET_PATH = 107
 _CLONE_NEWUTS = 0x04000000
 
 
-def main(argv: list[str]) -> int:
-    """Replace this process with the command after ``--``, or with a shell. Return only if that fails."""
-    parser = parser_of("node shell", "Open a shell, or run COMMAND, in the network and file system of a node.")
-    parser.usage = "mk8s node shell NODE [flags] [-- COMMAND [ARGUMENT...]]"
-    parser.add_argument("node", metavar="NODE")
-    dash = argv.index("--") if "--" in argv else len(argv)
-    options: NodeShellOptions = parser.parse_args(argv[:dash])
-    command = argv[dash + 1 :]
-    node = options.node.removeprefix("node/")
-    try:
-        home = Home(selection.cluster(options.name))
-        spec = _load_running(home, node)
-        pins = _pinned_namespaces(spec, home, node)
-        endpoint = "" if pins else _cri_endpoint(spec, home, node)
-        _enter(pins or _namespaces_of_process(home, node), node, "/root" if pins else os.getcwd())
-    except ClusterError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
+def run(spec: Spec, home: Home, node: str, command: list[str], pins: dict[str, str]) -> int:
+    """Replace this process with the command, or with a shell. Return only if that fails.
 
+    ``pins`` are the namespaces, by kind, of a node that has its own files.
+    """
+    endpoint = "" if pins else _cri_endpoint(spec, home, node)
+    _enter(pins or _namespaces_of_process(home, node), node, "/root" if pins else os.getcwd())
     if not (command or pins) and sys.stdin.isatty():
         print(f"{node} shares this machine's files: what you change here is changed on the machine.", file=sys.stderr)
     environment = _environment(endpoint, has_own_files=bool(pins))
     return _exec(command or [_shell()], environment, node)
-
-
-def _load_running(home: Home, node: str) -> Spec:
-    """Return the spec of a cluster that runs, at least in part, and has the node. Raises ClusterError."""
-    if not home.exists():
-        raise ClusterError(f"there is no cluster {home.name}")
-    if not system.LINUX:
-        raise ClusterError("a node has namespaces to enter only on Linux")
-    spec = Spec.load(home)
-    if node not in spec.node_names:
-        known = ", ".join(spec.node_names) or "none at all"
-        raise ClusterError(f"cluster {home.name} has no node {node} on this machine, but {known}")
-    if not any(pidfile.running(home, name) for name in home.processes_recorded()):
-        raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
-    return spec
-
-
-def _pinned_namespaces(spec: Spec, home: Home, node: str) -> dict[str, str]:
-    """Return the namespaces, by kind, of a node that has its own files; none for any other. They need no kubelet."""
-    if "layout" not in spec.settings:
-        return {}
-    name = spec.namespace(node)
-    pins = {"net": f"{network.NETNS}/{name}", "mnt": f"{MOUNT_NAMESPACES}/{name}"}
-    if not spec.rootless:
-        return pins
-    supervisor = pidfile.running(home, "supervisor")  # a rootless cluster has a /run of its own
-    if supervisor is None:
-        raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
-    process = f"/proc/{supervisor.pid}"
-    return {"user": f"{process}/ns/user", **{kind: f"{process}/root{path}" for kind, path in pins.items()}}
 
 
 def _namespaces_of_process(home: Home, node: str) -> dict[str, str]:

@@ -1,0 +1,102 @@
+"""Restores a backup into the volumes of a Compose project."""
+
+import os
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import ports
+from minik8s.cluster.operations import _composeup, _datadirs, _localize
+from minik8s.cluster.operations._options import UpOptions
+from minik8s.cluster.planning._compose import MAX_NODES
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.compose import _toolbox
+from minik8s.cluster.providers.compose._provider import ComposeProvider
+from minik8s.cluster.providers.registry import compose_provider
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory, Kind
+from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
+
+#: Set when the command was given in the admin container, which must outlive it.
+_KEEP_ADMIN = "MK8S_KEEP_ADMIN"
+
+
+def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> None:
+    """Make sure that the project has containers and volumes for a cluster of this ``shape``, and restore into them."""
+    nodes = shape["nodes"]
+    if not set(nodes) <= {f"node-{number + 1}" for number in range(MAX_NODES)}:
+        raise ClusterError(f"{file} is damaged: no Compose cluster has the nodes {nodes}")
+    existing = compose_provider(home)
+    if existing is None and home.path.exists():
+        raise ClusterError(f"cluster {home.name} does not run under Compose, as the saved one did: use another --name")
+    options = UpOptions(home.name, etcd=shape["etcd"], apiservers=shape["apiservers"])
+    provider = existing or _composeup.create(options, home)
+    project = provider.project
+    try:
+        if not existing:
+            _composeup.choose_ports(options, home, provider.spec)
+            provider.install(progress)
+        if not project.containers():
+            if not existing or nodes != ["node-1", "node-2"]:
+                provider.set_nodes(nodes)
+            project.compose("create")
+            provider = ComposeProvider(home, str(project.directory))
+        if missing := sorted(set(nodes) - set(provider.spec.node_names)):
+            raise ClusterError(
+                f"the backup has {' and '.join(missing)}: run mk8s node add first, or use another --name"
+            )
+        command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
+        keep = ["env", f"{_KEEP_ADMIN}=1"] if project.is_inside else []
+        if _toolbox.run(project, provider.spec, [*keep, *command], source=file):
+            raise ClusterError(f"cluster {home.name} was not restored")
+    except BaseException:
+        if not existing:
+            _composeup.discard(provider)
+        raise
+    finally:
+        ports.release()
+    if project.is_inside:
+        progress.note("this container still has the previous keys: first run docker compose stop")
+
+
+# -- beside the data --
+
+
+def is_beside_data() -> bool:
+    return TOOLBOX_VARIABLE in os.environ
+
+
+def has_data() -> bool:
+    return (_toolbox.PKI / "ca.key").exists()
+
+
+def move_in(staged: Home, home: Home, progress: Progress) -> None:
+    """Stop the project, and give its volumes the keys, files and objects of ``staged``. Keep the previous ones."""
+    provider = ComposeProvider(home, str(home.path))
+    had_data = has_data()
+    provider.stop([name for name in provider.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
+    contents = _datadirs.read(staged, staged.etcd("etcd-0"))
+    changes = _localize.changes(contents.values, provider.spec, home)
+    previous_store = _datadirs.rebuild(home, provider.spec, contents.source, changes, rewinds=True)
+    assert previous_store
+    aside = previous_store.parent
+    _toolbox.copy_authorities(_toolbox.PKI, aside / "pki")
+    _toolbox.copy_authorities(staged.pki, _toolbox.PKI)
+    _move_files(home, aside)
+    _move_files(staged, home.path)
+    os.sync()
+    if had_data:
+        progress.done(f"the previous data is kept in the volume pki, in {aside.relative_to(_toolbox.PKI)}")
+
+
+def _move_files(source: Home, target: Path) -> None:
+    """Move a cluster's snapshots, and what a backup has of its nodes."""
+    for name, kind in Inventory(source).entries.items():
+        is_of_node = Path(name).match("nodes/*/*") and kind in (Kind.FOLDER, Kind.CONFIG, Kind.VOLUME)
+        if is_of_node or name == "snapshots":
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            # Between volumes, mv keeps owners, links, devices and attributes.
+            process = subprocess.run(["mv", "-T", source.path / name, target / name], capture_output=True, check=False)
+            if process.returncode:
+                raise ClusterError(f"{process.stderr.decode(errors='replace').strip()}; restore again with --replace")

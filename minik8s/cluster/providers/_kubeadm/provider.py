@@ -1,0 +1,165 @@
+"""The provider of the kubeadm layout: the supervisor's processes, and the components that run in pods.
+
+These are found among the host's processes and the nodes' files, because the API may be what is broken.
+"""
+
+import asyncio
+import contextlib
+import os
+import signal
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+from minik8s.apimachinery.release import BUILD
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import _filesystem as filesystem
+from minik8s.cluster.planning._kubeadm import control_plane
+from minik8s.cluster.planning.fullplan import NETNS
+from minik8s.cluster.planning.parts import STANDARD_READYZ
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import _logfile, _nsenter, _probe, _processtable, _rollout
+from minik8s.cluster.providers._kubeadm import programs
+from minik8s.cluster.providers._supervised import SupervisedProvider
+from minik8s.cluster.providers.interface import Member, Row
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.spec import MOUNT_NAMESPACES
+
+#: Component -> the name of its static pod and of its program.
+_STATIC_PODS = {
+    "etcd-0": "etcd",
+    "apiserver-0": "kube-apiserver",
+    "scheduler": "kube-scheduler",
+    "controllers": "kube-controller-manager",
+}
+
+
+class _Pod(NamedTuple):
+    node: str
+    program: str
+
+
+class KubeadmProvider(SupervisedProvider):
+    def _pods(self) -> dict[str, _Pod]:
+        """Return the components that run in pods, in start order."""
+        pods = {name: _Pod(control_plane(self.spec), program) for name, program in _STATIC_PODS.items()}
+        if not self.spec.rootless:
+            pods |= {f"proxy-{node}": _Pod(node, "kube-proxy") for node in self.spec.node_names}
+        return pods
+
+    def _namespaces(self, node: str) -> dict[str, str]:
+        """Return a node's namespaces by kind. They need no kubelet."""
+        name = self.spec.namespace(node)
+        pins = {"net": f"{NETNS}/{name}", "mnt": f"{MOUNT_NAMESPACES}/{name}"}
+        if not self.spec.rootless:
+            return pins
+        supervisor = pidfile.running(self.home, "supervisor")  # a rootless cluster has a /run of its own
+        if supervisor is None:
+            raise ClusterError(f"cluster {self.home.name} does not run: {self.start_command}")
+        process = f"/proc/{supervisor.pid}"
+        return {"user": f"{process}/ns/user", **{kind: f"{process}/root{path}" for kind, path in pins.items()}}
+
+    def _records(self) -> dict[str, pidfile.Record]:
+        records = super()._records()
+        for pid, program in _node_programs() if self.is_running() else ():
+            for name, pod in self._pods().items():
+                with contextlib.suppress(OSError, ClusterError):  # it has exited, or is another user's
+                    network = self._namespaces(pod.node)["net"]
+                    if pod.program == program and os.path.samefile(f"/proc/{pid}/ns/net", network):
+                        records.setdefault(name, pidfile.Record(pid, pidfile.start_time(pid)))
+        return records
+
+    async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
+        records = self._records()
+
+        async def probe(name: str, pod: _Pod) -> Row:
+            address = f"{pod.node}:{urlsplit(_readyz(name)).port}"
+            if not (record := records.get(name)):
+                return _processtable.down_row(name, address, {})
+            log = self._pod_log(pod)
+            record.restarts = int(log.stem) if log else 0
+            health = silent.get(name) or await asyncio.to_thread(_probe.health, record.pid, _readyz(name))
+            return _processtable.row(name, record, address, health)
+
+        in_pods = await asyncio.gather(*(probe(name, pod) for name, pod in self._pods().items()))
+        return await super().health(silent, problems) + in_pods
+
+    def restarter(self, component: str) -> str:
+        return "its kubelet" if component in self._pods() else super().restarter(component)
+
+    @contextlib.contextmanager
+    def stopped(self, components: list[str]) -> Iterator[bool]:
+        if self.is_running():
+            raise ClusterError(
+                f"its kubelet would restart {components[0]} meanwhile; stop the cluster first: "
+                f"mk8s down --name {self.home.name}"
+            )
+        yield False
+
+    def upgrade(self, progress: Progress, timeout: float) -> None:
+        from minik8s.cluster.providers._kubeadm import addons
+
+        installation = programs.find()
+        sources = [mount.source for mount in installation.mounts]
+        for node in self.spec.node_names:
+            try:
+                filesystem.refurnish(self.spec.namespace(node), sources, partial(programs.install, installation))
+            except OSError as error:
+                raise ClusterError(f"cannot install this version on {node} ({error}): use mk8s down and up") from None
+        super().upgrade(progress, timeout)
+        for name in self._pods():
+            previous = self.signal(name, signal.SIGTERM) if name in self._records() else 0
+            probe = partial(asyncio.to_thread, self._health_of_successor, name, previous)
+            asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
+            progress.done(f"{name} runs {BUILD}")
+        asyncio.run(addons.restart_dns(self.kubeconfig))
+
+    def _health_of_successor(self, name: str, previous: int) -> str:
+        record = self._records().get(name)
+        return _probe.health(record.pid, _readyz(name)) if record and record.pid != previous else "down"
+
+    def _pod_log(self, pod: _Pod) -> Path | None:
+        logs = self.home.node(pod.node).glob(f"logs/pods/kube-system_{pod.program}-*/{pod.program}/[0-9]*.log")
+        try:
+            return max(logs, key=os.path.getmtime, default=None)
+        except FileNotFoundError:  # the kubelet has just removed one
+            return self._pod_log(pod)
+
+    def logged(self) -> list[str]:
+        return sorted([*super().logged(), *(name for name, pod in self._pods().items() if self._pod_log(pod))])
+
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        pod = self._pods().get(component)
+        if pod and (log := self._pod_log(pod)):
+            # In CRI's format, a time, a stream and a tag precede each line.
+            return (line.split(b" ", 3)[-1] for line in _logfile.read(log, tail=tail, follow=follow))
+        return super().log(component, tail=tail, follow=follow)
+
+    def enter(self, node: str, command: list[str]) -> int:
+        return _nsenter.run(self.spec, self.home, node, command, self._namespaces(node))
+
+    def members(self) -> dict[str, Member]:
+        from minik8s.cluster.providers._kubeadm import staticpods
+
+        node = control_plane(self.spec)
+        address = self.spec.node_address(node)
+        port = self.spec.ports.get("etcd-0/client")
+        client_url = f"https://127.0.0.1:{port}" if port else f"https://{address}:2379"
+        directory = staticpods.store_directory(filesystem.directory_of(self.home, node))
+        return {"etcd-0": Member(node, client_url, f"https://{address}:2380", directory)}
+
+
+def _readyz(component: str) -> str:
+    return STANDARD_READYZ[component.partition("-")[0]]
+
+
+def _node_programs() -> Iterator[tuple[int, str]]:
+    """Yield the pid and name of each process that runs one of the programs of a node, of any cluster."""
+    for pid in filter(str.isdecimal, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            executable, _, _ = Path(f"/proc/{pid}/cmdline").read_bytes().partition(b"\0")
+            directory, name = os.path.split(os.fsdecode(executable))
+            if directory == f"{programs.DIRECTORY}/libexec":
+                yield int(pid), name

@@ -1,0 +1,190 @@
+"""The default provider: every component is a process of the supervisor, on this host.
+
+``up`` imports this module before it starts anything, so slow imports are in the methods.
+"""
+
+import contextlib
+import signal
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import _logfile
+from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Member, Provider, Row
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import system
+
+if TYPE_CHECKING:
+    from minik8s.cluster.planning.parts import Process
+
+_T = TypeVar("_T")
+
+#: Seconds that a signal may take to have its effect; a process in a disk wait takes it late.
+_SIGNAL_TIMEOUT = 30.0
+
+
+class SupervisedProvider(Provider):
+    """A paused component is a stopped process, and a partitioned node's link to the bridge is down."""
+
+    def __init__(self, home: Home, spec: Spec) -> None:
+        self.home = home
+        self._spec = spec
+
+    @property
+    def spec(self) -> Spec:
+        return self._spec
+
+    @property
+    def limitations(self) -> str:
+        return self.spec.limitations
+
+    def in_network(self, work: Callable[[], _T]) -> _T:
+        if not self.spec.rootless or not self.is_running():
+            return work()
+        from minik8s.cluster.host.networking import rootless
+
+        return rootless.inside_host_network(self.home, work)
+
+    # -- components --
+
+    def _records(self) -> dict[str, pidfile.Record]:
+        names = [name for name in self.home.processes_recorded() if name not in ("guard", "supervisor")]
+        return {name: record for name in names if (record := pidfile.load(self.home.run / f"{name}.pid"))}
+
+    def _processes(self) -> "list[Process]":
+        from minik8s.cluster.planning.fullplan import full_plan
+
+        plan = full_plan(self.spec, self.home)
+        return plan.processes + [process for process in plan.on_demand if pidfile.running(self.home, process.name)]
+
+    def is_running(self) -> bool:
+        return any(pidfile.running(self.home, name) for name in self.home.processes_recorded())
+
+    def states(self) -> dict[str, str]:
+        return {name: _state(record) for name, record in self._records().items()}
+
+    async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
+        from minik8s.cluster.providers import _processtable
+
+        return await _processtable.rows(self.home, self.spec, self._processes(), silent, problems)
+
+    def signal(self, component: str, number: int) -> int:
+        record = self._records().get(component)
+        if record is None or not record.kill(number):
+            raise ClusterError(f"{component} is down; mk8s status shows when it restarts")
+        before: dict[int, tuple[str, ...]] = {signal.SIGKILL: (RUNNING, PAUSED), signal.SIGSTOP: (RUNNING,)}
+        deadline = time.monotonic() + _SIGNAL_TIMEOUT
+        while _state(record) in before.get(number, ()):
+            if time.monotonic() > deadline:
+                name = signal.Signals(number).name
+                raise ClusterError(f"{component} (pid {record.pid}) has not reacted to {name} in {_SIGNAL_TIMEOUT:g} s")
+            time.sleep(0.005)
+        return record.pid
+
+    def restarter(self, component: str) -> str:
+        return "the supervisor"
+
+    @contextlib.contextmanager
+    def stopped(self, components: list[str]) -> Iterator[bool]:
+        from minik8s.cluster.processes import control
+
+        home = self.home
+        if not control.supervisor_alive(home):
+            if any(pidfile.running(home, name) for name in components):
+                raise ClusterError(f"the store runs without a supervisor; stop it first: mk8s down --name {home.name}")
+            yield False
+            return
+        control.ask_once(home, {"do": "remove", "names": components})
+        try:
+            pidfile.await_killed({name: record for name, record in self._records().items() if name in components})
+            yield True
+        finally:
+            control.ask_once(home, {"do": "reload", "as_it_is": True})
+
+    def upgrade(self, progress: Progress, timeout: float) -> None:
+        import asyncio
+
+        from minik8s.apimachinery.release import BUILD
+        from minik8s.cluster.processes import control
+        from minik8s.cluster.processes.health import HealthClient
+        from minik8s.cluster.providers._rollout import await_healthy
+
+        client = HealthClient(self.home)
+        for process in sorted(self._processes(), key=lambda process: process.tier):
+            control.ask_once(self.home, {"do": "replace", "name": process.name})
+            log = str(self.home.log(process.name))
+            asyncio.run(await_healthy(process.name, partial(client.ask, process), log, progress, timeout))
+            progress.done(f"{process.name} runs {process.program or BUILD}")
+
+    def logged(self) -> list[str]:
+        return sorted(path.stem for path in self.home.logs.glob("*.log"))
+
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        return _logfile.read(self.home.log(component), tail=tail, follow=follow)
+
+    # -- nodes --
+
+    def enter(self, node: str, command: list[str]) -> int:
+        from minik8s.cluster.providers import _nsenter
+
+        return _nsenter.run(self.spec, self.home, node, command, {})
+
+    def set_connected(self, node: str, *, connected: bool) -> bool:
+        from minik8s.cluster.host.networking import network
+
+        if not self.spec.bridged:
+            raise ClusterError(
+                f"{node} shares this machine's network, so it cannot be cut off (mk8s doctor says why); "
+                f"to make it fall silent, use: mk8s pause kubelet-{node}"
+            )
+
+        def change() -> bool:
+            # The link stays on the bridge: one that loses a port may change its MAC address, and disturb other nodes.
+            with network.configuring() as netlink:
+                if (link := netlink.link(self.spec.link(node))) is None:
+                    raise ClusterError(f"the network link of {node} is gone: mk8s up creates it again")
+                if connected:
+                    netlink.set_up(link.index)
+                else:
+                    netlink.set_down(link.index)
+                return link.up != connected
+
+        return self.in_network(change)
+
+    def partitioned(self) -> list[str]:
+        from minik8s.cluster.host.networking import network
+
+        if not self.spec.bridged or not self.is_running():
+            return []
+        down = {name for name, link in self.in_network(network.all_links).items() if "UP" not in link["flags"]}
+        return [node for node in self.spec.node_names if self.spec.link(node) in down]
+
+    # -- data --
+
+    def members(self) -> dict[str, Member]:
+        from minik8s.cluster.planning import joined
+
+        spec = self.spec
+        address = spec.settings.get("store", "127.0.0.1")
+        if "joined" in spec.settings:
+            if not joined.is_control_plane(spec):
+                return {}
+            address = spec.settings["joined"]["address"]
+            spec = joined.local_view(spec)
+        members = {}
+        for name in spec.members:
+            client_url = f"https://127.0.0.1:{spec.port(f'{name}/client')}"
+            peer_url = f"https://{address}:{spec.port(f'{name}/peer')}"
+            members[name] = Member(name, client_url, peer_url, self.home.etcd(name))
+        return members
+
+
+def _state(record: pidfile.Record) -> str:
+    if not record.alive:
+        return DOWN
+    return PAUSED if system.is_stopped(record.pid) else RUNNING

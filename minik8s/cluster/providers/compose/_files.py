@@ -1,0 +1,84 @@
+"""Writes the project that ``mk8s up --provider compose`` runs, and builds its image from this installation."""
+
+import hashlib
+import os
+import shutil
+import tempfile
+from pathlib import Path
+
+import minik8s
+from minik8s.checkout import ROOT
+from minik8s.cluster import ClusterError
+from minik8s.cluster.planning import _compose as plan
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.compose._project import OVERRIDE, Project
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.formats import yamlwriter
+from minik8s.componentbase.host import statefile
+
+#: Where ``setup.py`` puts the files of the repository's top level in a wheel.
+_PACKAGED = Path(__file__).resolve().with_name("repository-files")
+_TOP = _PACKAGED if _PACKAGED.exists() else ROOT
+_REPOSITORY = "mk8s.local/minik8s"
+FILES = f"docker-compose.yml:size.yml:{OVERRIDE}"
+
+
+def write(directory: Path, spec: Spec) -> None:
+    """Write the Compose files, and the ``.env`` with which ``docker compose`` works there for the user too."""
+    texts = {
+        "docker-compose.yml": (_TOP / "docker-compose.yml").read_text(),
+        "size.yml": yamlwriter.dump(plan.control_plane(spec)),
+        ".env": "".join(f"{name}={value}\n" for name, value in spec.settings["compose"].items()),
+    }
+    for name, text in texts.items():
+        statefile.write(directory / name, text.encode())
+    write_nodes(directory, spec.node_names)
+
+
+def write_nodes(directory: Path, nodes: list[str]) -> None:
+    file = directory / OVERRIDE
+    text = plan.nodes(nodes)
+    if os.path.lexists(file) and not plan.is_generated(file.read_text(errors="replace")):
+        raise ClusterError(f"{file} is yours, and is kept. Merge this into it, and run docker compose up -d:\n{text}")
+    statefile.write(file, text.encode(), mode=0o644)
+    if os.geteuid() == 0:  # as in the admin container
+        os.chown(file, directory.stat().st_uid, directory.stat().st_gid, follow_symlinks=False)
+
+
+def ensure_image(project: Project, progress: Progress) -> str:
+    """Return ``$MK8S_IMAGE``, or else the image of exactly this code. Build it if the engine lacks it."""
+    image = os.environ.get("MK8S_IMAGE") or f"{_REPOSITORY}:{_digest(build_context())}"
+    if project.has_image(image):
+        return image
+    progress.note(f"building the image {image}; the first time, this downloads Python and takes a few minutes")
+    with tempfile.TemporaryDirectory(prefix="mk8s-build-") as context:
+        for name, source in build_context().items():
+            Path(context, name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(source, Path(context, name))
+        Path(context, "deploy/single-node.sh").chmod(0o755)
+        base = [f"--build-arg=BASE={os.environ['MK8S_BASE']}"] if os.environ.get("MK8S_BASE") else []
+        project.run(["docker", "build", f"--tag={image}", *base, context], {})
+    progress.done("built the image")
+    return image
+
+
+def build_context() -> dict[str, Path]:
+    """Return the files that ``.dockerignore`` lets into a build, by their names in the repository."""
+    allowed = [line[1:] for line in (_TOP / ".dockerignore").read_text().splitlines() if line.startswith("!")]
+    package = ROOT / "minik8s"
+    components = {name: package / name for name in minik8s.TOP_LEVEL if (package / name).exists()}
+    sources = {name: _TOP / name for name in ("Dockerfile", *allowed)} | {"minik8s": package} | components
+    files = {}
+    for name, source in sources.items():
+        elsewhere = [_PACKAGED, *components.values()] if source == package else []
+        for path in (source, *source.rglob("*")):
+            if "__pycache__" not in path.parts and path.is_file() and not any(map(path.is_relative_to, elsewhere)):
+                files[str(name / path.relative_to(source))] = path
+    return files
+
+
+def _digest(files: dict[str, Path]) -> str:
+    digest = hashlib.sha256()
+    for name, path in sorted(files.items()):
+        digest.update(os.fsencode(name) + path.read_bytes())
+    return digest.hexdigest()[:12]

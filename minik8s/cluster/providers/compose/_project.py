@@ -1,0 +1,174 @@
+"""A Compose project, as the engine and the ``docker compose`` command show it. Compose's labels identify its parts."""
+
+import contextlib
+import os
+import re
+import socket
+import subprocess
+from collections.abc import Iterator
+from functools import cache, cached_property
+from pathlib import Path
+from typing import Any
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.providers.compose._containers import _PROJECT, ONE_OFF, SERVICE
+from minik8s.cluster.state import selection
+
+#: Compose reads this file by itself, unless it is given others.
+OVERRIDE = "docker-compose.override.yml"
+SOCKET = "/var/run/docker.sock"
+_ENGINE_TIMEOUT = 300
+_ERROR_LINES = 15
+
+#: What the engine returns for ``docker inspect``.
+Container = dict[str, Any]
+
+
+@cache
+def compose_command() -> tuple[str, ...]:
+    """Return the command of Compose 2 or newer; empty if there is none."""
+    for command in (("docker", "compose"), ("docker-compose",)):
+        with contextlib.suppress(OSError, subprocess.CalledProcessError):
+            version = subprocess.run([*command, "version", "--short"], capture_output=True, check=True).stdout
+            if not version.startswith(b"1."):  # some builds call themselves "dev"
+                return command
+    return ()
+
+
+def environment_of(container: Container) -> dict[str, str]:
+    return dict(variable.split("=", 1) for variable in container["Config"]["Env"] if "=" in variable)
+
+
+def mount_at(container: Container, destination: str) -> dict[str, str]:
+    return next(mount for mount in container["Mounts"] if mount["Destination"] == destination)
+
+
+def engine_socket(admin: Container) -> str:
+    """Return the path by which Compose mounted the engine's socket. Docker Desktop reports another as the source."""
+    binds = (bind.split(":") for bind in admin["HostConfig"]["Binds"] or ())
+    return next((source for source, target, *_ in binds if target == SOCKET), mount_at(admin, SOCKET)["Source"])
+
+
+class Project:
+    """The project in ``directory``. Without ``variables``, they and its name are taken from its containers."""
+
+    def __init__(self, endpoint: str, directory: Path, variables: dict[str, str]) -> None:
+        self.endpoint = endpoint
+        self.directory = directory
+        self._variables = variables
+        #: Whether this process runs in the project's ``admin`` container.
+        self.is_inside = not variables and selection.CLONE_VARIABLE in os.environ
+
+    @contextlib.contextmanager
+    def engine(self) -> Iterator[Any]:
+        """Yield a ``docker.APIClient``, and turn its errors into ClusterError."""
+        import docker
+
+        try:
+            api = docker.APIClient(base_url=self.endpoint, version="auto", timeout=_ENGINE_TIMEOUT)
+        except docker.errors.DockerException as error:
+            reason = "refuses this user" if "Permission denied" in str(error) else "does not answer: start it"
+            raise ClusterError(f"the Docker engine at {self.endpoint} {reason}") from None
+        try:
+            with api:
+                yield api
+        except docker.errors.APIError as error:
+            raise ClusterError(f"the Docker engine says: {error.explanation}") from None
+
+    @property
+    def name(self) -> str:
+        """The project's name; empty for a clone that has no containers."""
+        if self._variables:
+            return self._variables["COMPOSE_PROJECT_NAME"]
+        return self._admin_labels().get(_PROJECT, "")
+
+    def _admin_labels(self) -> dict[str, str]:
+        with self.engine() as api:
+            if self.is_inside:
+                return dict(api.inspect_container(socket.gethostname())["Config"]["Labels"])
+            admins = api.containers(all=True, filters={"label": [f"{SERVICE}=admin", f"{ONE_OFF}=False"]})
+        projects = {}
+        for labels in (admin["Labels"] for admin in admins):
+            if Path(labels.get(f"{_PROJECT}.working_dir", "/")).resolve() == self.directory.resolve():
+                projects[labels[_PROJECT]] = dict(labels)
+        if chosen := os.environ.get("COMPOSE_PROJECT_NAME"):
+            return projects.get(chosen, {})
+        if len(projects) > 1:
+            raise ClusterError(f"set COMPOSE_PROJECT_NAME to the cluster that you mean: {' or '.join(projects)}")
+        return next(iter(projects.values()), {})
+
+    def containers(self) -> dict[str, Container]:
+        """Return the container of each service that has one, by service."""
+        with self.engine() as api:
+            listed = api.containers(all=True, filters={"label": [f"{_PROJECT}={self.name}", f"{ONE_OFF}=False"]})
+            return {entry["Labels"][SERVICE]: api.inspect_container(entry["Id"]) for entry in listed}
+
+    def has_image(self, name: str) -> bool:
+        from docker.errors import APIError
+
+        with self.engine() as api, contextlib.suppress(APIError):
+            return bool(api.inspect_image(name))
+        return False
+
+    def execute(self, container: Container, *command: str) -> bytes:
+        """Run a command in a running container, and return its output."""
+        with self.engine() as api:
+            process = api.exec_create(container["Id"], command)
+            output, errors = api.exec_start(process, demux=True)
+            if api.exec_inspect(process)["ExitCode"]:
+                reason = (errors or output or b"").decode(errors="replace").strip().rpartition("\n")[2]
+                raise ClusterError(f"{command[0]} failed in {container['Name'].lstrip('/')}: {reason}")
+        return output or b""
+
+    # -- the command --
+
+    def require_compose(self) -> None:
+        if self.is_inside:
+            raise ClusterError(
+                "this needs docker compose, which the admin container lacks: run it with ./mk8s in the clone"
+            )
+        if not compose_command():
+            raise ClusterError("this needs Docker Compose 2.24 or newer: install it, so that docker compose works")
+
+    @cached_property
+    def variables(self) -> dict[str, str]:
+        """The variables with which the project was started. The user's shell may have others by now."""
+        if self._variables or not (containers := self.containers()):
+            return self._variables
+        admin = containers["admin"]
+        words = [word for each in containers.values() for word in each["Config"]["Cmd"] + each["Config"]["Env"]]
+        patterns = {
+            "MK8S_API_PORT": r"--admin-server \S+:(\d+)",
+            "MK8S_HTTP_PORT": r"--http-port=(\d+)",
+            "MK8S_HTTPS_PORT": r"--https-port=(\d+)",
+            "MK8S_DASHBOARD_PORT": r"MK8S_DASHBOARD_PUBLISHED_PORT=(\d+)",
+            "MK8S_SUBNET_PREFIX": r"\bADDRESS=([\d.]+)\.\d+",
+        }
+        matches = {name: re.search(pattern, " ".join(words)) for name, pattern in patterns.items()}
+        newest = max(containers.values(), key=lambda container: container["Created"])
+        return {
+            "COMPOSE_PROJECT_NAME": self.name,
+            "COMPOSE_FILE": newest["Config"]["Labels"][f"{_PROJECT}.config_files"].replace(",", ":"),
+            "MK8S_DOCKER_SOCKET": engine_socket(admin),
+            "MK8S_IMAGE": admin["Config"]["Image"],
+            **{name: match[1] for name, match in matches.items() if match},
+        }
+
+    def compose(self, *arguments: str) -> None:
+        """Run ``docker compose`` on the project. Its output is shown only in an error."""
+        self.require_compose()
+        variables = dict(self.variables)
+        if "COMPOSE_FILE" in variables:
+            files = [file for file in variables["COMPOSE_FILE"].split(":") if os.path.basename(file) != OVERRIDE]
+            variables["COMPOSE_FILE"] = ":".join([*files, OVERRIDE] if (self.directory / OVERRIDE).exists() else files)
+        self.run([*compose_command(), *arguments], variables)
+
+    def run(self, command: list[str], variables: dict[str, str]) -> None:
+        """Run one of Docker's commands against the project's engine."""
+        environment = os.environ | variables | {"DOCKER_HOST": self.endpoint}
+        environment.pop("DOCKER_CONTEXT", None)
+        streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        process = subprocess.run(command, cwd=self.directory, env=environment, check=False, **streams)
+        if process.returncode:
+            lines = process.stdout.decode(errors="replace").splitlines()[-_ERROR_LINES:]
+            raise ClusterError("\n".join([f"{' '.join(command)} failed in {self.directory}:", *lines]))

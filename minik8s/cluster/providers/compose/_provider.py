@@ -1,0 +1,330 @@
+"""The provider whose components are the services of ``docker-compose.yml``.
+
+It needs only the engine's socket and the published ports, so it works on a Mac and in the ``admin`` container. What
+takes the engine's kernel is done through ``admin``, which sees the processes of the engine's host.
+"""
+
+import asyncio
+import contextlib
+import os
+import re
+import signal
+import time
+from collections.abc import Iterator
+from datetime import datetime
+from functools import cached_property, partial
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import orjson
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import dockerhost
+from minik8s.cluster.planning import _compose as plan
+from minik8s.cluster.planning.parts import STANDARD_READYZ
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import _rollout
+from minik8s.cluster.providers.compose import _files, _toolbox
+from minik8s.cluster.providers.compose._containers import SERVICE
+from minik8s.cluster.providers.compose._project import Container, Project, environment_of, mount_at
+from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Member, Provider, Row
+from minik8s.cluster.state import origin, selection
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
+from minik8s.cluster.state.spec import Spec
+
+_KILL_TIMEOUT = 30.0
+
+
+class ComposeProvider(Provider):
+    """Runs the project in ``directory``: a clone, or the one that ``mk8s up`` wrote in the cluster's directory."""
+
+    def __init__(self, home: Home, directory: str) -> None:
+        if original := origin.original(home.path):
+            raise ClusterError(
+                f"{home.path} is a copy of {original}, whose data is in Docker's volumes: "
+                "copy that cluster with mk8s backup save and restore"
+            )
+        self.home = home
+        self.is_clone = not home.exists()
+        if self.is_clone:
+            endpoint, _ = dockerhost.configured()
+            self.project = Project(endpoint, Path(directory), {})
+        else:
+            endpoint = self.spec.endpoint or dockerhost.DEFAULT
+            self.project = Project(endpoint, Path(directory), self.spec.settings["compose"])
+
+    @cached_property
+    def spec(self) -> Spec:
+        if not self.is_clone:
+            return Spec.load(self.home)
+        services = sorted(self.project.containers())
+
+        def named(kind: str) -> list[str]:
+            return [service for service in services if re.fullmatch(rf"{kind}-\d+", service)]
+
+        spec = Spec(self.home.name, runtime="docker", endpoint=self.project.endpoint, bridged=False)
+        spec.etcd = 3 if len(named("etcd")) > 1 else 1
+        spec.apiservers = len(named("apiserver")) or 1
+        spec.settings["compose"] = {"COMPOSE_PROJECT_NAME": self.project.name}
+        return plan.with_nodes(spec, named("node"))
+
+    @property
+    def kubeconfig(self) -> Path:
+        if not self.is_clone:
+            return self.home.own_kubeconfig
+        return Path(selection.clone_kubeconfig() or self.project.directory / "kubeconfig")
+
+    @property
+    def start_command(self) -> str:
+        return "docker compose up -d" if self.is_clone else super().start_command
+
+    # -- components --
+
+    def _components(self) -> dict[str, Container]:
+        """Return the containers by component, in start order."""
+        containers = {plan.component_of(name): each for name, each in self.project.containers().items()}
+        containers.pop("pki", None)
+        for name in ("scheduler", "controllers"):  # the plan numbers only replicas
+            if f"{name}-0" in containers and f"{name}-1" not in containers:
+                containers[name] = containers.pop(f"{name}-0")
+        return {name: containers[name] for name in sorted(containers, key=plan.start_order)}
+
+    def _alive(self, component: str) -> Container:
+        container = self._components().get(component)
+        if container is None or _state(container) == DOWN:
+            raise ClusterError(f"{component} is down; start it with: {self.start_command}")
+        return container
+
+    def is_running(self) -> bool:
+        return any(state != DOWN for state in self.states().values())
+
+    def states(self) -> dict[str, str]:
+        return {name: _state(container) for name, container in self._components().items()}
+
+    async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
+        rows = [_row(name, container) for name, container in self._components().items()]
+        alive = [row for row in rows if row.pid]
+        try:
+            results = self._probe({row.pid: "" if row.name in silent else _readyz(row.name) for row in alive})
+        except ClusterError as error:
+            problems.append(f"the components cannot be probed: {error}")
+            results = [("unknown", 0)] * len(alive)
+        for row, (health, memory) in zip(alive, results, strict=True):
+            row.health = silent.get(row.name, health)
+            row.memory = memory
+        return rows
+
+    def _probe(self, urls: dict[int, str]) -> list[tuple[str, int]]:
+        arguments = (f"{pid}={url}" for pid, url in urls.items())
+        return list(orjson.loads(self._on_host("python", "-m", "minik8s.cluster.providers._probe", *arguments)))
+
+    def _on_host(self, *command: str) -> bytes:
+        admin = self._alive("admin")
+        if admin["HostConfig"]["PidMode"] != "host":
+            raise ClusterError("the cluster runs an older version: run docker compose up -d --build first")
+        return self.project.execute(admin, *command)
+
+    def signal(self, component: str, number: int) -> int:
+        container = self._alive(component)
+        pid = int(container["State"]["Pid"])
+        is_paused = _state(container) == PAUSED
+        if component == "admin" and number != signal.SIGCONT:
+            raise ClusterError("admin is no part of Kubernetes, and these commands need it: choose another component")
+        with self.project.engine() as api:
+            if is_paused and number in (signal.SIGCONT, signal.SIGKILL):
+                api.unpause(container["Id"])
+            if not is_paused and number == signal.SIGSTOP:
+                api.pause(container["Id"])
+            if number not in (signal.SIGSTOP, signal.SIGCONT):
+                # The engine does not restart a container that it was asked to kill. A Mac numbers signals differently.
+                self._on_host("sh", "-c", f"kill -s {signal.Signals(number).name.removeprefix('SIG')} {pid}")
+            deadline = time.monotonic() + _KILL_TIMEOUT
+            while number == signal.SIGKILL and api.inspect_container(container["Id"])["State"]["Pid"] == pid:
+                if time.monotonic() > deadline:
+                    raise ClusterError(f"{component} (pid {pid}) has not reacted to SIGKILL in {_KILL_TIMEOUT:g} s")
+                time.sleep(0.05)
+        return pid
+
+    def restarter(self, component: str) -> str:
+        return "the Docker engine"
+
+    @contextlib.contextmanager
+    def stopped(self, components: list[str]) -> Iterator[bool]:
+        was_running = self.is_running()
+        try:
+            self.stop(components)
+            yield was_running
+        finally:
+            with self.project.engine() as api:
+                for name in components if was_running else ():
+                    api.start(self._components()[name]["Id"])
+
+    def stop(self, components: list[str]) -> None:
+        """Stop components, the last to start first."""
+        with self.project.engine() as api:
+            for name, container in reversed(self._components().items()):
+                if name in components:
+                    api.stop(container["Id"])
+
+    def install(self, progress: Progress) -> None:
+        """Give the project this version's image and files. Running containers keep theirs."""
+        self.project.require_compose()
+        if self.is_clone:
+            progress.note("building the image")
+            self.project.compose("build")
+            return
+        self.project.directory.mkdir(exist_ok=True)
+        self.spec.settings["compose"]["MK8S_IMAGE"] = _files.ensure_image(self.project, progress)
+        self.spec.save(self.home)
+        _files.write(self.project.directory, self.spec)
+
+    def upgrade(self, progress: Progress, timeout: float) -> None:
+        self.install(progress)
+        components = self._components()
+        if "apiserver-lb" not in components:  # its published ports move to other services
+            raise ClusterError("this version's services differ, and are replaced together: run docker compose up -d")
+        self._issue_credentials()
+        for name, container in components.items():
+            service = container["Config"]["Labels"][SERVICE]
+            services = plan.services_of(service) if name.startswith("kubelet-") else [service]
+            self.project.compose("up", "--detach", "--no-deps", *services)
+            probe = partial(asyncio.to_thread, self._health_of, name)
+            asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
+            progress.done(f"{name} runs {self.project.variables['MK8S_IMAGE']}")
+        self.project.compose("up", "--detach", "--no-recreate", "--wait")
+
+    def _health_of(self, component: str) -> str:
+        pid = self._components()[component]["State"]["Pid"]
+        return self._probe({pid: _readyz(component)})[0][0] if pid else DOWN
+
+    def _issue_credentials(self) -> None:
+        self.project.compose("up", "--detach", "--no-deps", "pki")
+        with self.project.engine() as api:
+            pki = self.project.containers()["pki"]["Id"]
+            if api.wait(pki)["StatusCode"]:
+                raise ClusterError(f"no certificates were issued: {api.logs(pki, tail=5).decode(errors='replace')}")
+
+    def logged(self) -> list[str]:
+        return sorted(self._components())
+
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        container = self._components()[component]["Id"]
+        with self.project.engine() as api:
+            yield from api.logs(container, stream=True, follow=follow, tail="all" if tail < 0 else tail)
+
+    # -- nodes --
+
+    def enter(self, node: str, command: list[str]) -> int:
+        from minik8s.cluster.providers.compose import _terminal
+
+        with self.project.engine() as api:
+            # env reports a missing command as a shell does.
+            return _terminal.run(api, self._alive(f"kubelet-{node}")["Id"], ["env", "--", *(command or ["bash"])])
+
+    def set_connected(self, node: str, *, connected: bool) -> bool:
+        if connected != (node in self.partitioned()):
+            return False
+        container = self.project.containers()[node]
+        network = container["HostConfig"]["NetworkMode"]
+        with self.project.engine() as api:
+            if connected:
+                address = environment_of(container)["ADDRESS"]
+                api.connect_container_to_network(container["Id"], network, ipv4_address=address, aliases=[node])
+            else:
+                api.disconnect_container_from_network(container["Id"], network)
+        return True
+
+    def partitioned(self) -> list[str]:
+        detached = [name for name, each in self.project.containers().items() if not each["NetworkSettings"]["Networks"]]
+        return [node for node in self.spec.node_names if node in detached]
+
+    def set_nodes(self, nodes: list[str]) -> None:
+        """Write these nodes into the project's files, without starting or stopping any."""
+        _files.write_nodes(self.project.directory, sorted(nodes))
+        plan.with_nodes(self.spec, nodes)
+        if not self.is_clone:
+            self.spec.save(self.home)
+
+    def add_node(self, progress: Progress) -> str:
+        """Add a node, and return its name. In a running cluster, wait until it is Ready."""
+        nodes = self.spec.node_names
+        free = [name for number in range(1, plan.MAX_NODES + 1) if (name := f"node-{number}") not in nodes]
+        if not free:
+            raise ClusterError(f"a Compose cluster has at most {plan.MAX_NODES} nodes")
+        node = free[0]
+        self.set_nodes([*nodes, node])
+        if self.project.is_inside:
+            raise ClusterError(
+                f"{node} is in {_files.OVERRIDE} now, but only Compose can start it: run docker compose up -d"
+            )
+        if self.is_clone:
+            progress.note(f"{node} is in {_files.OVERRIDE}; if you give docker compose files with -f, add that one")
+        if self.is_running():
+            self._issue_credentials()
+            self.project.compose("up", "--detach", "--no-deps", "--wait", *plan.services_of(node))
+            progress.done(f"{node} is Ready")
+        return node
+
+    def remove_node(self, node: str) -> None:
+        """Remove a drained node's containers, pods and files."""
+        self.set_nodes([name for name in self.spec.node_names if name != node])
+        containers = self.project.containers()
+        self.stop([f"kubelet-{node}", f"proxy-{node}"])
+        self._remove_pods(node)
+        self._on_host("rm", "-rf", "--one-file-system", f"/pods/{node}", f"/pods/{node}.lock")
+        with self.project.engine() as api:
+            for service in plan.services_of(node):
+                api.remove_container(containers[service]["Id"])
+            if node not in plan.DECLARED_NODES:
+                self._issue_credentials()  # in a container that no longer mounts the node's
+                for service in plan.services_of(node):
+                    api.remove_volume(f"{self.project.name}_pki-{service}")
+
+    def reboot(self, node: str) -> None:
+        with self.project.engine() as api:
+            kubelet = self._alive(f"kubelet-{node}")["Id"]
+            api.kill(kubelet)
+            try:
+                self._remove_pods(node)
+            finally:
+                api.start(kubelet)
+
+    def _remove_pods(self, node: str) -> None:
+        pods = mount_at(self._alive("admin"), "/pods")["Source"]
+        purge = ("-m", "minik8s.kubelet.cri.docker", "--purge", f"--endpoint={dockerhost.DEFAULT}")
+        self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
+
+    # -- data --
+
+    def run_beside_data(self, arguments: list[str], *, output: Path | None = None) -> int | None:
+        if TOOLBOX_VARIABLE in os.environ:
+            return None
+        code = _toolbox.run(self.project, self.spec, ["mk8s", *arguments], output=output)
+        if output and code == 0 and self.project.is_inside:  # or only root could read it in the clone
+            os.chown(output, output.parent.stat().st_uid, output.parent.stat().st_gid, follow_symlinks=False)
+        return code
+
+    def members(self) -> dict[str, Member]:
+        if TOOLBOX_VARIABLE not in os.environ:
+            raise ClusterError("under Compose the store is not published: use mk8s snapshot and mk8s store")
+        names = self.spec.members
+        return {
+            name: Member(name, f"https://{name}:2379", f"https://{name}:2380", self.home.etcd(name)) for name in names
+        }
+
+
+def _state(container: Container) -> str:
+    return {"running": RUNNING, "paused": PAUSED}.get(container["State"]["Status"], DOWN)
+
+
+def _readyz(component: str) -> str:
+    return STANDARD_READYZ.get(component.partition("-")[0], "")
+
+
+def _row(name: str, container: Container) -> Row:
+    state = container["State"]
+    port = 2379 if name.startswith("etcd") else urlsplit(_readyz(name)).port
+    host = container["Config"]["Labels"][SERVICE].removesuffix("-proxy")
+    age = time.time() - datetime.fromisoformat(state["StartedAt"]).timestamp() if state["Pid"] else 0.0
+    return Row(name, state["Pid"], f"{host}:{port}" if port else "", DOWN, 0, container["RestartCount"], age)

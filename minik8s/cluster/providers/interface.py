@@ -1,0 +1,154 @@
+"""What an operation may ask of the provider that runs a cluster."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+_T = TypeVar("_T")
+
+RUNNING = "running"
+PAUSED = "paused"
+DOWN = "down"
+
+
+@dataclass
+class Row:
+    """One process in the output of ``mk8s status``.
+
+    - ``health`` is ``ok``, or a description of the failure.
+    - ``memory`` is the proportional set size (PSS), in bytes.
+    - ``age`` is the time since it started, in seconds.
+    - ``upstream`` is the upstream binary that it runs, if any.
+    """
+
+    name: str
+    pid: int
+    address: str
+    health: str
+    memory: int
+    restarts: int
+    age: float
+    last_exit: str = ""
+    upstream: str = ""
+
+
+class Member(NamedTuple):
+    """A store member: the name that its peers know, its URLs, and its data directory."""
+
+    name: str
+    client_url: str
+    peer_url: str
+    directory: Path
+
+
+class Provider(ABC):
+    """Runs the components of one cluster.
+
+    Components have the plan's names everywhere: ``etcd-0``, ``apiserver-0``, ``kubelet-node-1``. The caller passes only
+    names that the cluster has. A provider records nothing, but asks the kernel or the engine at each call. Methods
+    block until they have had their effect, and raise ClusterError with what the user can do.
+    """
+
+    home: Home
+
+    @property
+    @abstractmethod
+    def spec(self) -> Spec: ...
+
+    @property
+    def kubeconfig(self) -> Path:
+        """The administrator's kubeconfig that works in this process."""
+        return self.home.own_kubeconfig
+
+    @property
+    def start_command(self) -> str:
+        return f"mk8s up --name {self.home.name}"
+
+    @property
+    def limitations(self) -> str:
+        """What this cluster lacks on this host; empty if nothing."""
+        return ""
+
+    def require_running(self) -> None:
+        if not self.is_running():
+            raise ClusterError(f"cluster {self.home.name} is not running; start it with: {self.start_command}")
+
+    def in_network(self, work: Callable[[], _T]) -> _T:
+        """Run ``work`` where the components' addresses can be reached. That may be in a fork."""
+        return work()
+
+    # -- components --
+
+    @abstractmethod
+    def is_running(self) -> bool:
+        """Return whether any process of the cluster is alive."""
+
+    @abstractmethod
+    def states(self) -> dict[str, str]:
+        """Return each component's state: ``RUNNING``, ``PAUSED`` or ``DOWN``. It is quick, and probes nothing."""
+
+    @abstractmethod
+    async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
+        """Probe the components, and append the provider's own faults to ``problems``. Call :meth:`in_network`.
+
+        ``silent`` has the health of those that cannot answer, which are not probed.
+        """
+
+    @abstractmethod
+    def signal(self, component: str, number: int) -> int:
+        """Signal a component, and return its pid. If it exits, its :meth:`restarter` starts it."""
+
+    @abstractmethod
+    def restarter(self, component: str) -> str:
+        """Name what restarts a component, such as ``the supervisor``."""
+
+    @abstractmethod
+    def stopped(self, components: list[str]) -> AbstractContextManager[bool]:
+        """Keep components stopped during a block, which gets whether the cluster runs. If so, start them after it."""
+
+    @abstractmethod
+    def upgrade(self, progress: Progress, timeout: float) -> None:
+        """Replace each component with this version's, one at a time. Each has ``timeout`` seconds to become healthy."""
+
+    @abstractmethod
+    def logged(self) -> list[str]:
+        """List the components that have a log, running or not."""
+
+    @abstractmethod
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        """Yield a log, or its last ``tail`` lines unless that is -1. With ``follow``, go on as it grows."""
+
+    # -- nodes --
+
+    @abstractmethod
+    def enter(self, node: str, command: list[str]) -> int:
+        """Run a command, by default a shell, on a node with our streams. Return its exit code, or become it."""
+
+    @abstractmethod
+    def set_connected(self, node: str, *, connected: bool) -> bool:
+        """Connect a node and its pods to the cluster's network, or cut them off. Return whether that changed it."""
+
+    @abstractmethod
+    def partitioned(self) -> list[str]:
+        """List the nodes that are cut off."""
+
+    # -- data --
+
+    def run_beside_data(self, arguments: list[str], *, output: Path | None = None) -> int | None:
+        """Run ``mk8s ARGUMENTS`` where the cluster's data are files in ``home``, and return its exit code.
+
+        Return None, and run nothing, if they are so for this process. ``output`` is a file for the command to create.
+        """
+        return None
+
+    @abstractmethod
+    def members(self) -> dict[str, Member]:
+        """Return the store's members by component; none for an external etcd. They are valid only beside the data."""

@@ -1,0 +1,126 @@
+"""Every cluster command on every provider. Compose is driven from an imitated Mac, which reaches only 127.0.0.1."""
+
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+from minik8s.checkout import ROOT
+from tests import macos
+from tests.docs.test_tutorials import check_tutorial
+from tests.e2e import compose_stack
+from tests.e2e.private_engine import private_engine
+
+pytestmark = [pytest.mark.cluster, pytest.mark.root]
+
+#: The group whose packets may go only to the loopback.
+MAC_GROUP = 23456
+PROVIDERS = [
+    pytest.param("--provider=supervisor", id="supervisor"),
+    pytest.param("--layout=kubeadm", id="kubeadm", marks=pytest.mark.binary("iptables")),
+    pytest.param("--provider=compose", id="compose", marks=compose_stack.MARKS),
+]
+KEEPER = """
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data},
+ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: keeper},
+ spec: {terminationGracePeriodSeconds: 1, volumes: [{name: data, persistentVolumeClaim: {claimName: data}}],
+        containers: [{name: main, image: mk8s.local/host, command: [sleep, "9999"],
+                      volumeMounts: [{name: data, mountPath: /data}]}]}}
+"""
+RETRY = 'retry() { for _ in $(seq 240); do "$@" >out 2>&1 && cat out && return; sleep 0.5; done; "$@"; }'
+#: Command -> a script that leaves a healthy cluster, and a pattern for its output.
+COMMANDS = {
+    "status": ("./mk8s status", r"\netcd-0 +\d+ +\S+ +ok .*\nscheduler +\d+ +\S+ +ok .*\nnode-1 +Ready"),
+    "logs": ("./mk8s logs scheduler --tail=500", r"\nI\d{4} .*Successfully assigned default/keeper"),
+    "kill": ("./mk8s kill scheduler; retry ./mk8s status", r"killed \(pid \d+\).*\nscheduler [^\n]* MB +1 "),
+    "pause": (
+        "./mk8s pause controllers; ./mk8s status || ./mk8s resume; retry ./mk8s status",
+        r"\ncontrollers +\d+ +\S+ +paused.*controllers resumed",
+    ),
+    "node shell": ("echo in | ./mk8s node shell node-1 -- sh -c 'cat; exit 7' || echo $?", r"^in\n7\n$"),
+    "node add, partition, node remove": (
+        "./mk8s node add; ./mk8s partition node-2; ./mk8s status || ./mk8s partition --heal; retry ./mk8s status;"
+        "./mk8s node remove node-2; ./mk8s get nodes -o name",
+        r"node-2 added.*\nkubelet-node-2 [^\n]* partitioned.*reconnected.*\nnode-2 +Ready.*removed\nnode/node-1\n$",
+    ),
+    "image": (
+        "mkdir app; touch app/file; ./mk8s image build app --tag app:1 >out; ./mk8s image ls; ./mk8s image rm app:1 >out",
+        r"app:1",
+    ),
+    "snapshot": (
+        "./mk8s create configmap old; ./mk8s snapshot save one; ./mk8s delete configmap old;"
+        "./mk8s snapshot restore one; ./mk8s snapshot ls; ./mk8s get configmap old -o name",
+        r"\none\nconfigmap/old\n$",
+    ),
+    "store": ("./mk8s store check", r"is sound"),
+    "upgrade": ("./mk8s upgrade; retry ./mk8s status", r"scheduler runs .*cluster \w+ runs "),
+    "backup, down": (
+        "retry ./mk8s exec keeper -- sh -c 'echo kept >/data/file'; ./mk8s backup save saved.tgz; ./mk8s down --purge;"
+        "./mk8s backup restore saved.tgz --name other; ./mk8s up --name other; retry ./mk8s exec keeper -- cat /data/file",
+        r"is gone.*is restored.*\nkept\n$",
+    ),
+}
+
+
+def write_launcher(folder, *command):
+    (folder / "mk8s").write_text(f'#!/bin/sh\nexec {" ".join(command)} -P -m minik8s "$@"\n')
+    (folder / "mk8s").chmod(0o755)
+
+
+def shell(folder, script):
+    inherited = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
+    options = {"cwd": folder, "env": {**inherited, "MK8S_HOME": str(folder / "home")}, "stdin": subprocess.DEVNULL}
+    process = subprocess.run(["bash", "-ec", f"{RETRY}\n{script}"], capture_output=True, text=True, **options)
+    assert process.returncode == 0, process.stdout + process.stderr
+    return process.stdout
+
+
+@pytest.fixture(scope="module")
+def mac(tmp_path_factory):
+    """A clone whose ``./mk8s`` runs under the imitation of macOS, beside an engine of its own."""
+    folder = tmp_path_factory.mktemp("mac") / "clone"
+    compose_stack.clone(folder, ROOT / ".pytest_cache" / "wheels")
+    with private_engine() as engine:
+        engine.copy_images(compose_stack.BASE)
+        enter = ["nsenter", f"--net={engine.network}"]
+        rule = f"-t mangle -A OUTPUT -m owner --gid-owner {MAC_GROUP} ! -d 127.0.0.0/8 -j DROP"
+        subprocess.run([*enter, "iptables", *rule.split()], check=True)
+        paths = f"{folder}:{macos.environment()['PYTHONPATH']}"
+        variables = [f"PYTHONPATH={paths}", f"DOCKER_HOST={engine.host}", f"MK8S_BASE={compose_stack.BASE}"]
+        write_launcher(folder, *enter, f"setpriv --regid={MAC_GROUP} --clear-groups", "env", *variables, sys.executable)
+        yield folder
+
+
+@pytest.fixture(scope="module", params=PROVIDERS)
+def folder(request, tmp_path_factory):
+    """A directory whose ``./mk8s`` has a running cluster, with a pod that has a volume."""
+    if "compose" in request.param:
+        folder = request.getfixturevalue("mac")
+    else:
+        folder = tmp_path_factory.mktemp("provider")
+        write_launcher(folder, sys.executable)
+    (folder / "keeper.yaml").write_text(f"---{KEEPER}")
+    try:
+        shell(folder, f"./mk8s up {request.param} -f keeper.yaml")
+        yield folder
+    finally:
+        shell(folder, "./mk8s down --purge")
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_command_works(folder, command):
+    script, pattern = COMMANDS[command]
+    output = shell(folder, script)
+    assert re.search(pattern, output, re.DOTALL), output
+
+
+TUTORIALS = ("first-application.md", "what-happens-when-you-apply.md", "breaking-a-cluster.md")
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=compose_stack.MARKS) for name in TUTORIALS])
+def test_tutorial_runs_on_a_mac_with_docker(mac, name, tmp_path):
+    assert "creating cluster default with Docker Compose" in check_tutorial(name, mac, tmp_path)
