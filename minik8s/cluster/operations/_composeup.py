@@ -10,7 +10,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations import _relocation, faults
+from minik8s.cluster.operations import faults
 from minik8s.cluster.operations._options import UpOptions
 from minik8s.cluster.planning._compose import MAX_NODES
 from minik8s.cluster.progress import Progress
@@ -47,7 +47,7 @@ def up(options: UpOptions, home: Home, progress: Progress) -> tuple[Spec, bool]:
     provider = create(options, home) if is_new else ComposeProvider(home, str(home.path / "compose"))
     spec = provider.spec
     _check_changes(options, spec)
-    _relocation.record_location(home)
+    inventory.record_location(home)
     states = provider.states()
     was_running = provider.is_running()
     if was_running:
@@ -93,7 +93,7 @@ def create(options: UpOptions, home: Home) -> ComposeProvider:
         variables["MK8S_DOCKER_SOCKET"] = socket
     sizes = (options.nodes or 1, options.etcd or 1, options.apiservers or 1)
     inventory.record(home)
-    _relocation.record_location(home)
+    inventory.record_location(home)
     Spec(home.name, *sizes, "docker", endpoint, bridged=False, settings={"compose": variables}).save(home)
     return ComposeProvider(home, str(project.directory))
 

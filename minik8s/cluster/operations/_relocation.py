@@ -51,7 +51,7 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
         _detach(home, spec, former, progress, is_copy=is_copy)
         if "joined" not in spec.settings:
             begin(home, former)
-    record_location(home, durable=True)
+    inventory.record_location(home, durable=True)
 
 
 def _claim_data(home: Home, progress: Progress) -> bool:
@@ -99,13 +99,6 @@ def _finish_copy(home: Home) -> None:
         statefile.sync(link.parent)
     if staging.exists():
         inventory.remove_tree(staging)
-
-
-def record_location(home: Home, *, durable: bool = False) -> None:
-    content = os.fsencode(os.path.realpath(home.path)) + b"\n"
-    file = home.path / origin.LOCATION
-    if not file.exists() or file.read_bytes() != content:
-        statefile.write(file, content, durable=durable)
 
 
 def begin(home: Home, former: str = "") -> None:

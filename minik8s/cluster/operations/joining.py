@@ -70,7 +70,7 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
         progress.done(f"found the cluster at {server}: its CA and the token are verified")
         inventory.record(home)
         try:
-            _relocation.record_location(home)  # or the cluster's CA and API port could make it look like a copy
+            inventory.record_location(home)  # or the cluster's CA and API port could make it look like a copy
             statefile.write(home.pki / "ca.crt", authority, mode=0o644)
             target = bootstrap.JoinTarget(server, first, options.node)
             spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
@@ -107,7 +107,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
     from minik8s.cluster.machines.supervisor import MODULE
 
     _relocation.claim(home, spec, progress)
-    _relocation.record_location(home)
+    inventory.record_location(home)
     joinedhost.repair_credentials(spec, home)
     network.enable_forwarding()
     [node] = spec.node_names

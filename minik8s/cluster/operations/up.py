@@ -274,7 +274,7 @@ def _create_directories(startup: _Startup) -> None:
     if home.path.is_dir() and not inventory.is_cluster(home) and os.listdir(home.path):
         startup.progress.note(f"{home.path} has files already: they stay yours, and down --purge keeps them")
     inventory.record(home)
-    _relocation.record_location(home)
+    inventory.record_location(home)
     for member in startup.spec.members if startup.stored is None else ():
         home.etcd(member).mkdir(mode=0o700, parents=True, exist_ok=True)  # from now on, a missing one was lost
     if "layout" in startup.spec.settings:  # its pods keep the real time, and its manifests are on the nodes

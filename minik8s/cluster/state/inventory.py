@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import statefile, system
 from minik8s.componentbase.linux import syscalls
@@ -268,3 +269,10 @@ def remove_secret_volumes(root_dir: Path) -> list[str]:
             except OSError as error:
                 problems.append(f"the secret volume {volume}: {error.strerror or error}")
     return problems
+
+
+def record_location(home: Home, *, durable: bool = False) -> None:
+    content = os.fsencode(os.path.realpath(home.path)) + b"\n"
+    file = home.path / origin.LOCATION
+    if not file.exists() or file.read_bytes() != content:
+        statefile.write(file, content, durable=durable)

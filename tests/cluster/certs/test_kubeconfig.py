@@ -9,10 +9,10 @@ import yaml
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations import _relocation
 from minik8s.cluster.operations.down import down
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import Config
 
@@ -81,7 +81,7 @@ def test_purged_cluster_is_removed_from_the_users_kubeconfig(
     monkeypatch.setenv("HOME", str(tmp_path))
     home = Home("demo")
     home.create()
-    _relocation.record_location(home)
+    inventory.record_location(home)
     kubeconfig.save(home.kubeconfig, content(pki))
     kubeconfig.merge(kubeconfig.user_file(), content(pki))
     down("demo", Progress(), purge=False)

@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from minik8s.cluster.operations import _datadirs, _relocation
+from minik8s.cluster.operations import _datadirs
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -16,7 +17,7 @@ def stopped_cluster(parent: Path, members: int = 1) -> Home:
     spec = Spec("demo", etcd=members, bridged=False)
     spec.ports = spec.preferred_ports()
     spec.save(home)
-    _relocation.record_location(home)
+    inventory.record_location(home)
     (home.pki / "ca.key").write_text("a key")
     _datadirs.rebuild(home, spec, None, {KEY: VALUE}, rewinds=False)
     return home

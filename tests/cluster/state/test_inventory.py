@@ -36,7 +36,7 @@ def home(tmp_path: Path) -> Iterator[Home]:
     home = Home("demo", tmp_path)
     home.create()
     Spec("demo", nodes=0, bridged=False).save(home)
-    _relocation.record_location(home)
+    inventory.record_location(home)
     home.node("node-1").mkdir(parents=True)
     yield home
     down.unmount(tmp_path)

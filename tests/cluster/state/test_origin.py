@@ -13,7 +13,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import _relocation
 from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import origin, pidfile
+from minik8s.cluster.state import inventory, origin, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host.system import LINUX
@@ -28,7 +28,7 @@ def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Home]:
     home.create()
     Spec("first", nodes=0, bridged=False).save(home)
     if request.param == "recorded":
-        _relocation.record_location(home)
+        inventory.record_location(home)
     with subprocess.Popen(["sleep", "600"]) as process:
         command = ["python", f"--kubeconfig={home.kubeconfigs / 'scheduler'}"]
         record = pidfile.Record(process.pid, pidfile.start_time(process.pid), command=command)
@@ -131,6 +131,6 @@ def test_purge_keeps_the_merged_kubeconfig_of_what_may_be_a_copy(
     monkeypatch.setenv("KUBECONFIG", str(merged))
     monkeypatch.setenv("HOME", str(tmp_path))
     if is_recorded:
-        _relocation.record_location(home)
+        inventory.record_location(home)
     take_down(home, QUIET, purge=True)
     assert ("mk8s-first" in merged.read_text()) != is_recorded

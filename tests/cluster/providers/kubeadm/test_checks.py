@@ -5,10 +5,10 @@ import json
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _relocation
 from minik8s.cluster.operations.up import UpOptions, up
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._kubeadm import checks, staticpods
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -25,7 +25,7 @@ def stored(folder, spec):
     home = Home("demo", folder)
     home.create()
     spec.save(home)
-    _relocation.record_location(home)
+    inventory.record_location(home)
     return home
 
 
