@@ -128,7 +128,7 @@ class Project:
                 "this needs docker compose, which the admin container lacks: run it with ./mk8s in the clone"
             )
         if not compose_command():
-            raise ClusterError("this needs Docker Compose 2.24 or newer: install it, so that docker compose works")
+            raise ClusterError("this needs Docker Compose 2.20 or newer: install it, so that docker compose works")
 
     @cached_property
     def variables(self) -> dict[str, str]:

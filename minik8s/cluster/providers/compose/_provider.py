@@ -26,7 +26,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _rollout
 from minik8s.cluster.providers.compose import _files, _toolbox
 from minik8s.cluster.providers.compose._containers import SERVICE
-from minik8s.cluster.providers.compose._project import Container, Project, environment_of, mount_at
+from minik8s.cluster.providers.compose._project import OVERRIDE, Container, Project, environment_of, mount_at
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Member, Provider, Row
 from minik8s.cluster.state import origin, selection
 from minik8s.cluster.state.home import Home
@@ -255,11 +255,9 @@ class ComposeProvider(Provider):
         node = free[0]
         self.set_nodes([*nodes, node])
         if self.project.is_inside:
-            raise ClusterError(
-                f"{node} is in {_files.OVERRIDE} now, but only Compose can start it: run docker compose up -d"
-            )
+            raise ClusterError(f"{node} is in {OVERRIDE} now, but only Compose can start it: run docker compose up -d")
         if self.is_clone:
-            progress.note(f"{node} is in {_files.OVERRIDE}; if you give docker compose files with -f, add that one")
+            progress.note(f"{node} is in {OVERRIDE}; if you give docker compose files with -f, add that one")
         if self.is_running():
             self._issue_credentials()
             self.project.compose("up", "--detach", "--no-deps", "--wait", *plan.services_of(node))
