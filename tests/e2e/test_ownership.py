@@ -249,7 +249,8 @@ def test_no_sequence_of_commands_loses_or_shares_data(tmp_path: Path, seed: int)
 def test_doctor_names_a_deleted_cluster_and_down_removes_it(mine: Running) -> None:
     mine.up("--subnet", "198.19.0.0/16")
     mine.apply(*workload())
-    assert eventually(lambda: mine.get("pod", "notes")["status"]["podIP"], "the pod runs").startswith("198.19.")
+    mine.kubectl("wait", "--for=condition=Ready", "pod/notes", "--timeout=2m", timeout=150)
+    assert mine.get("pod", "notes")["status"]["podIP"].startswith("198.19.")
     records = [mine.record(name) for name in mine.home.processes_recorded()]
     namespace = Path("/run/netns", mine.spec.namespace("node-1"))
     shutil.rmtree(mine.home.path, ignore_errors=True)

@@ -182,13 +182,23 @@ def remove_orphan(home: Home, progress: Progress) -> bool:
         pidfile.await_killed({f"{name}/{record.pid}": record for name, record in rest.processes})
 
     def remove_pods() -> list[str]:
-        return wait_for_pod_removal(start_removing_pods(spec, home, spec.node_names, even_if_gone=True))
+        problems = []
+        for runtime in dict.fromkeys(["native", spec.runtime]):
+            spec.runtime = runtime
+            problems += wait_for_pod_removal(start_removing_pods(spec, home, spec.node_names, even_if_gone=True))
+        return problems
 
     problems = with_pod_owners(home, remove_pods)
     problems += network.remove(spec, str(orphan.home.path)) if spec.bridged else []
     if problems:
         raise ClusterError("not everything could be removed: " + "; ".join(problems))
-    Inventory(home).unmount()
+    contents = Inventory(home)
+    contents.unmount()
+    has_data = "etcd" in contents.entries or {inventory.Kind.CONFIG, inventory.Kind.VOLUME} & {
+        *contents.entries.values()
+    }
+    if not has_data:  # only the mount points that `rm` could not delete, and what was written since
+        with_pod_owners(home, lambda: _purge(home, progress))
     progress.done(f"removed the processes, pods and network of the deleted cluster {home.name}")
     return True
 

@@ -40,6 +40,12 @@ class Orphan:
         spec.settings["names"] = sorted(nodes - {"gateway-0"})
         if "containerd" in names:
             spec.runtime = "containerd"
+        else:  # perhaps; the native runtime's pods are looked for in any case
+            from minik8s.cluster.host import dockerhost
+
+            with contextlib.suppress(ClusterError):  # no engine answers
+                spec.endpoint = dockerhost.resolve()
+                spec.runtime = "docker"
         if any(Path(MOUNT_NAMESPACES, namespace).exists() for namespace in self.namespaces()):
             spec.settings["layout"] = "kubeadm"
         if spec.bridged:
