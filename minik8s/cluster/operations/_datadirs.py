@@ -20,7 +20,7 @@ from minik8s.cluster.providers.registry import compose_provider, host_provider, 
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.failure import _NoSpaceError
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.inventory import Inventory
+from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
@@ -32,7 +32,7 @@ _BBOLT_OFFSET = 16
 _BBOLT_MAGIC = b"\xed\xda\x0c\xed"
 #: The complete directory that is about to replace ``etcd``.
 _SUCCESSOR = "etcd.new"
-#: The same for members whose directory is the user's link or mount, and cannot be renamed.
+#: The same where ``etcd`` must stay in place, since it has a link, a mount or a file of the user's.
 _REFILL = ".etcd.refill"
 _PARTIAL = ".etcd.partial"
 _REPLACED = "replaced"
@@ -126,7 +126,7 @@ def rebuild(
     try:
         _run(home, "build", source, str(partial), request=request)
         is_on_a_node = not spec.members
-        if is_on_a_node or _is_on_users_disk(home):
+        if is_on_a_node or _must_stay_in_place(home):
             return _refill(home, partial)
         statefile.publish_tree(partial, home.path / _SUCCESSOR)
     finally:
@@ -144,7 +144,7 @@ def reset_member(home: Home, member: str, identity: dict[str, Any]) -> Path | No
     try:
         partial.mkdir(mode=0o700)
         _run(home, "join", None, str(partial / member), request=identity)
-        if _is_on_users_disk(home):
+        if _must_stay_in_place(home):
             return _refill(home, partial) / member
         directory = home.etcd(member)
         directory.parent.mkdir(mode=0o700, exist_ok=True)
@@ -155,9 +155,10 @@ def reset_member(home: Home, member: str, identity: dict[str, Any]) -> Path | No
     return aside
 
 
-def _is_on_users_disk(home: Home) -> bool:
+def _must_stay_in_place(home: Home) -> bool:
     contents = Inventory(home)
-    return any(Path(name).is_relative_to("etcd") for name in (*contents.links, *contents.users_mounts()))
+    foreign = [name for name, kind in contents.entries.items() if kind is Kind.FOREIGN]
+    return any(Path(name).is_relative_to("etcd") for name in (*foreign, *contents.links, *contents.users_mounts()))
 
 
 def _refill(home: Home, members: Path) -> Path:

@@ -88,16 +88,16 @@ def _is_unclaimed_copy(home: Home) -> bool:
     return bool(origin.original(home.path) or (contents.links and contents.is_duplicate()))
 
 
-def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | None = None) -> _T:
+def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | None = None, member: int = 0) -> _T:
     """Run ``work``; for a rootless cluster, in the user namespace in which the files of its pods' users are ours.
 
-    ``is_rootless`` is None if the cluster's spec is not at hand.
+    ``is_rootless`` is None if the cluster's spec is not at hand. ``member`` is as for ``rootless.inside``.
     """
     if is_rootless is not False and system.LINUX and (is_rootless or not has_root()):
         from minik8s.cluster.host.networking import rootless
 
         with contextlib.suppress(rootless.RootlessUnavailable):
-            return rootless.inside(home, work)
+            return rootless.inside(home, work, member=member)
     return work()
 
 
@@ -176,19 +176,21 @@ def remove_orphan(home: Home, progress: Progress) -> bool:
     if orphan is None:
         return False
     spec = orphan.spec()
-    while (rest := orphans.find().get(directory)) and rest.processes:  # the supervisor and its guard restart each other
-        for _, record in rest.processes:
-            record.kill()
-        pidfile.await_killed({f"{name}/{record.pid}": record for name, record in rest.processes})
 
-    def remove_pods() -> list[str]:
+    def remove_processes() -> list[str]:
+        # The supervisor and its guard restart each other.
+        while (rest := orphans.find().get(directory)) and rest.processes:
+            for _, record in rest.processes:
+                record.kill()
+            pidfile.await_killed({f"{name}/{record.pid}": record for name, record in rest.processes})
         problems = []
         for runtime in dict.fromkeys(["native", spec.runtime]):
             spec.runtime = runtime
             problems += wait_for_pod_removal(start_removing_pods(spec, home, spec.node_names, even_if_gone=True))
         return problems
 
-    problems = with_pod_owners(home, remove_pods)
+    member = min((record.pid for _, record in orphan.processes), default=0)
+    problems = with_pod_owners(home, remove_processes, member=member)
     problems += network.remove(spec, str(orphan.home.path)) if spec.bridged else []
     if problems:
         raise ClusterError("not everything could be removed: " + "; ".join(problems))

@@ -9,12 +9,13 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _relocation, down
+from minik8s.cluster.operations import _datadirs, _relocation, down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.operations.stopped import KEY, stopped_cluster, stored
 
 QUIET = Progress(quiet=True)
 VOLUMES = "nodes/node-1/local-volumes"
@@ -83,6 +84,15 @@ def test_a_copy_gets_its_own_data_in_place_of_a_link(home: Home, tmp_path: Path,
     assert (home.path / VOLUMES).is_symlink()
     assert Inventory(home).remove() == [f"{tmp_path}/disk, to which {VOLUMES} linked, is kept"]
     assert files(tmp_path / "disk") == {"pvc-1/notes"}
+
+
+def test_a_rebuild_of_the_store_leaves_the_users_file_in_place(tmp_path: Path) -> None:
+    home = stopped_cluster(tmp_path)
+    write(home.path, "etcd/notes")
+    aside = _datadirs.rebuild(home, Spec.load(home), home.etcd("etcd-0"), {KEY: b"new"}, rewinds=False)
+    assert stored(home) == {KEY: b"new"}
+    assert (home.path / "etcd/notes").exists()
+    assert _datadirs.has_data(aside / "etcd-0")
 
 
 @pytest.mark.root

@@ -76,12 +76,12 @@ class RootlessUnavailable(ClusterError):
     """This host does not allow the user to create the namespaces for rootless mode. The message says why."""
 
 
-def inside(home: Home, work: Callable[[], T]) -> T:
+def inside(home: Home, work: Callable[[], T], *, member: int = 0) -> T:
     """Run ``work`` in the cluster's user and mount namespaces, creating them if needed, and return its result or raise
     its exception.
 
     It runs in a fork, because entering a user namespace is irreversible. ``work`` starts in the machine's network;
-    see :func:`enter_host`. Raises RootlessUnavailable.
+    see :func:`enter_host`. ``member`` is a process in them, if the pid files are lost. Raises RootlessUnavailable.
     """
     global _is_inside
     if _is_inside:
@@ -91,7 +91,10 @@ def inside(home: Home, work: Callable[[], T]) -> T:
         global _is_inside
         _is_inside = True
         try:
-            _enter(home)
+            if member:
+                _join(member)
+            else:
+                _enter(home)
         except OSError as error:
             raise RootlessUnavailable(_forbidden(error)) from None
         return work()
