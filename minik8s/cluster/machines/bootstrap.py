@@ -132,7 +132,7 @@ async def _load_network_config(spec: Spec, home: Home, client: "Client") -> dict
     subnet = ipv4_network(config.get("nodes"))
     pods = ipv4_network(config.get("pods"))
     slots = {f"10.{64 + slot}.0.0/16": slot for slot in range(SLOTS)}
-    if config.get("slot") in map(str, range(SLOTS)) and str(subnet).endswith("/16"):  # one that the user chose
+    if config.get("slot", "") in map(str, range(SLOTS)) and str(subnet).endswith("/16"):  # one that the user chose
         slots[str(subnet)] = int(config["slot"])
         spec.settings["subnet"] = str(subnet)
     pods_are_in_subnet = subnet is not None and pods is not None and pods.subnet_of(subnet)
