@@ -357,7 +357,7 @@ def down(argv: list[str]) -> int:
         is_clone = not existed and named == selection.COMPOSE and selection.clone()
         if not (existed and options.purge):
             _refuse_if_elsewhere(home, named, "down --purge" if options.purge else "down")
-        if not options.keep_boot:
+        if existed and not options.keep_boot:
             options.purge = joined_node.leave(home) or options.purge
         warning = _purge_warning(home) if options.purge else ""
         try:

@@ -36,7 +36,9 @@ def home(tmp_path: Path) -> Iterator[Home]:
     """Yield a cluster of a release that kept no record."""
     home = Home("demo", tmp_path)
     home.create()
-    Spec("demo", nodes=0, bridged=False).save(home)
+    spec = Spec("demo", nodes=0, bridged=False)
+    spec.ports = spec.preferred_ports()
+    spec.save(home)
     inventory.record_location(home)
     home.node("node-1").mkdir(parents=True)
     yield home
