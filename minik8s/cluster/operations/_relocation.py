@@ -158,7 +158,7 @@ def _adopt_unrecorded(home: Home, spec: Spec) -> None:
 def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
     if "joined" in spec.settings:
         shared = "node of a cluster on another machine"
-    elif not store_members(home):
+    elif not spec.members and "layout" not in spec.settings:
         shared = "external etcd"
     else:
         return
