@@ -41,8 +41,9 @@ def run(*command: str, folder: Path = ROOT, stdin: str | None = None, check: boo
 
 def clone(target: Path, wheels: Path) -> None:
     """The files of the work tree that belong to the project. This machine may have no way to PyPI from inside a container."""
-    run("deploy/build-base-image.sh", BASE, timeout=600)
-    run("deploy/fetch-wheels.sh", str(wheels), timeout=600)
+    one_worker_at_a_time = ("flock", "deploy")
+    run(*one_worker_at_a_time, "deploy/build-base-image.sh", BASE, timeout=600)
+    run(*one_worker_at_a_time, "deploy/fetch-wheels.sh", str(wheels), timeout=600)
     target.mkdir()
     listed = "git ls-files -z --cached --others --exclude-standard | grep -zv ^tests/"
     run(

@@ -1,11 +1,13 @@
 """A cluster driven through the ``./mk8s`` command line, and helpers that end-to-end tests share."""
 
+import contextlib
 import functools
 import json
 import os
 import shutil
 import signal
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -40,6 +42,17 @@ def run(cluster: Cluster, program: str, *arguments: str, **options: Any) -> subp
     return subprocess.run(
         command, env=cluster.environment, capture_output=True, text=True, timeout=60, check=False, **options
     )
+
+
+@contextlib.contextmanager
+def plain_user() -> Iterator[tuple[str, ...]]:
+    """Yield a command prefix that enters one long-lived user namespace, so that all commands run as the same user."""
+    stays = ["unshare", "--user", "--map-user=1000", "--map-group=1000", "sh", "-c", "echo; exec sleep infinity"]
+    with subprocess.Popen(stays, stdout=subprocess.PIPE) as user:
+        assert user.stdout
+        user.stdout.readline()
+        yield ("nsenter", f"--target={user.pid}", "--user", "--preserve-credentials")
+        user.kill()
 
 
 class Running:

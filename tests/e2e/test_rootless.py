@@ -8,7 +8,6 @@ import http.server
 import os
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import threading
@@ -21,7 +20,7 @@ import pytest
 
 from minik8s.componentbase.options import outgoing_address
 from tests.e2e.notes import CLAIM, POD, note
-from tests.e2e.running import ROOT, Running, deployment, eventually, node_port_service
+from tests.e2e.running import ROOT, Running, deployment, eventually, node_port_service, plain_user
 from tests.ports import free_port
 
 #: A command prefix under which creating network namespaces fails.
@@ -61,13 +60,8 @@ pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("unshare
 
 @pytest.fixture
 def prefix() -> Iterator[tuple[str, ...]]:
-    """Yield a command prefix that enters one long-lived user namespace, so that all commands run as the same user."""
-    stays = ["unshare", "--user", "--map-user=1000", "--map-group=1000", "sh", "-c", "echo; exec sleep infinity"]
-    with subprocess.Popen(stays, stdout=subprocess.PIPE) as user:
-        assert user.stdout
-        user.stdout.readline()
-        yield ("nsenter", f"--target={user.pid}", "--user", "--preserve-credentials")
-        user.kill()
+    with plain_user() as command:
+        yield command
 
 
 @pytest.fixture
@@ -147,7 +141,7 @@ def two_pages_on_port_80(name: str) -> list[dict[str, Any]]:
     return [made, service]
 
 
-def test_rootless_pods_have_networking_dns_and_network_policies(plain: Running) -> None:
+def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     said = plain.up("--nodes", "2").stdout
     assert "not root: pods have no resource limits, and egress for TCP and DNS only" in said
     plain.apply(CLIENT, *two_pages_on_port_80("web"))
@@ -164,25 +158,8 @@ def test_rootless_pods_have_networking_dns_and_network_policies(plain: Running) 
     pods = {pod["metadata"]["name"] for pod in plain.get("pods", "--selector=app=web")["items"]}
     assert len(pods) == 2
     eventually(lambda: {asked("http://web") for _ in range(4)} == pods, "both replicas answer by their Service's name")
-    node_port = plain.get("service", "web")["spec"]["ports"][0]["nodePort"]
-    eventually(lambda: fetched(f"http://127.0.0.1:{node_port}").strip() in pods, "the NodePort answers on the machine")
-    leads_in(plain, "web", 80)
-
-    plain.apply(
-        {
-            "apiVersion": "networking.k8s.io/v1",
-            "kind": "NetworkPolicy",
-            "metadata": {"name": "closed"},
-            "spec": {"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"]},
-        }
-    )
-    eventually(lambda: not asked("http://web"), "the policy closes the pods")
-    plain.kubectl("delete", "networkpolicy", "closed")
-    eventually(lambda: asked("http://web") in pods, "without it they are open")
     plain.assert_healthy()
 
-    token = "/var/run/secrets/kubernetes.io/serviceaccount/token"
-    assert plain.kubectl("exec", "client", "--", "stat", "--file-system", "--format=%T", token).strip() == "tmpfs"
     output = plain.down("--grace-period=1s").stdout
     assert "stopped 3 pods" in output
     assert "its data are kept" in output

@@ -1,23 +1,40 @@
-"""Access from the host into the cluster: by host name through an Ingress, and by the address of a LoadBalancer Service."""
+"""Access from the machine into the cluster: through NodePorts, Ingresses, Gateways and LoadBalancer Services."""
 
 import http.client
 import json
 import subprocess
 import threading
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
 
 from minik8s.testing import Cluster
+from tests.addons.ingress.test_controller import definition
+from tests.behaviour.differences import (
+    INTERNAL_GATEWAYS,
+    LOOPBACK_GATEWAYS,
+    LOOPBACK_NODE_PORTS,
+    RELAYED_LOAD_BALANCERS,
+)
+from tests.behaviour.pods import http_get, node_address
 from tests.e2e.running import ROOT
 
-pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl", "curl")]
+pytestmark = pytest.mark.binary("curl")
 
 
 def address(cluster: Cluster, reference: str) -> str:
     """Wait for an Ingress's or Service's load balancer address and return it."""
     given = cluster.wait_for(reference, lambda found: found["status"]["loadBalancer"]["ingress"])
     return str(given["status"]["loadBalancer"]["ingress"][0]["ip"])
+
+
+def ingress_endpoint(cluster: Cluster, *, tls: bool = False) -> str:
+    """Return the ``address:port`` of the shop's Ingress. Its status names the ports unless they are 80 and 443."""
+    host = address(cluster, "ingress/shop")
+    [point] = cluster.get("ingress/shop")["status"]["loadBalancer"]["ingress"]
+    http_port, https_port = [entry["port"] for entry in point.get("ports", ())] or (80, 443)
+    return f"{host}:{https_port if tls else http_port}"
 
 
 def curl(*arguments: str) -> str:
@@ -35,7 +52,7 @@ def shop(cluster: Cluster) -> Iterator[None]:
 
 
 def test_ingress_routes_a_host_name_to_its_service(cluster: Cluster) -> None:
-    gateway = address(cluster, "ingress/shop")
+    gateway = ingress_endpoint(cluster)
     named = ("-H", "Host: shop.example")
     page = cluster.wait_until(lambda: curl(*named, f"http://{gateway}/"))
     assert "The shop, served by shop-" in page
@@ -45,15 +62,43 @@ def test_ingress_routes_a_host_name_to_its_service(cluster: Cluster) -> None:
 
 
 def test_https_ingress_serves_the_certificate_from_its_secret(cluster: Cluster) -> None:
-    gateway, files = address(cluster, "ingress/shop"), cluster.certificate("shop.example")
+    gateway = ingress_endpoint(cluster, tls=True)
+    files = cluster.certificate("shop.example")
     data = {"tls.crt": files.certificate.read_text(), "tls.key": files.key.read_text()}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "shop"}, "type": "kubernetes.io/tls"}
     cluster.apply(secret | {"stringData": data})
     tls = '{"spec": {"tls": [{"hosts": ["shop.example"], "secretName": "shop"}]}}'
     cluster.kubectl("patch", "ingress", "shop", "-p", tls)
-    resolved = ("--resolve", f"shop.example:443:{gateway}", "https://shop.example/api/prices")
+    resolved = ("--connect-to", f"shop.example:443:{gateway}", "https://shop.example/api/prices")
     assert "apples" in cluster.wait_until(lambda: curl("--cacert", str(files.authority), *resolved))
     cluster.delete("secret/shop")
+
+
+def test_a_node_port_answers(cluster: Cluster, differs) -> None:
+    cluster.kubectl("expose", "deployment/prices", "--name=on-nodes", "--type=NodePort")
+    port = cluster.get("service/on-nodes")["spec"]["ports"][0]["nodePort"]
+    hosts = ["127.0.0.1"] if differs(LOOPBACK_NODE_PORTS) else [node_address(cluster, node) for node in cluster.nodes]
+    for host in hosts:
+        assert "apples" in cluster.wait_until(partial(curl, f"http://{host}:{port}/api/prices"), timeout=60)
+
+
+@pytest.fixture
+def gateway_api(cluster: Cluster) -> Iterator[None]:
+    kinds = [definition("GatewayClass", scope="Cluster"), definition("Gateway"), definition("HTTPRoute")]
+    applied = cluster.apply(*kinds, definition("ReferenceGrant", "v1beta1"))
+    yield
+    cluster.kubectl("delete", "crd", *(crd["metadata"]["name"] for crd in applied))
+
+
+def test_a_gateway_serves_its_routes(cluster: Cluster, gateway_api: None, differs) -> None:
+    cluster.apply(ROOT / "examples" / "06-gateway.yaml")
+    gateway = cluster.wait_for("gateway/shop", "Programmed", timeout=60)
+    host = "127.0.0.1" if differs(LOOPBACK_GATEWAYS) else gateway["status"]["addresses"][0]["value"]
+    if differs(INTERNAL_GATEWAYS):
+        fetch = partial(cluster.kubectl, "exec", "deployment/prices", "--", *http_get(host, host_header="shop.example"))
+    else:
+        fetch = partial(curl, "-H", "Host: shop.example", f"http://{host}/")
+    cluster.wait_until(lambda: "The shop, served by shop-" in fetch(), timeout=60)
 
 
 def test_a_load_balancer_answers_at_its_address(cluster: Cluster) -> None:
@@ -61,15 +106,20 @@ def test_a_load_balancer_answers_at_its_address(cluster: Cluster) -> None:
     assert "apples" in cluster.wait_until(lambda: curl(url))
 
 
-def test_local_traffic_policy_keeps_the_client_ip_and_source_ranges_are_enforced(cluster: Cluster) -> None:
-    url, us = f"http://{address(cluster, 'service/prices')}:8080/api/prices", cluster.own.spec.host_address
+def test_local_traffic_policy_keeps_the_client_ip_and_source_ranges_are_enforced(cluster: Cluster, differs) -> None:
+    url = f"http://{address(cluster, 'service/prices')}:8080/api/prices"
     cluster.kubectl("patch", "service", "prices", "-p", '{"spec": {"externalTrafficPolicy": "Local"}}')
+    us = cluster.wait_until(lambda: curl("--output", "/dev/null", "--write-out", "%{local_ip}", url))
 
     def seen() -> bool:
         """Return whether the pod logged the host's own address as its client."""
         curl(url)
         return f"{us} - - " in cluster.kubectl("logs", "deployment/prices", "--tail=5")
 
+    if differs(RELAYED_LOAD_BALANCERS):
+        assert us.startswith("127.")
+        cluster.wait_until(lambda: not seen())
+        return
     cluster.wait_until(seen, timeout=60)
     asked = ["curl", "--silent", "--max-time", "1", "--output", "/dev/null", url]
     for network, allowed in (("192.0.2.0/24", False), (f"{us}/32", True)):
@@ -79,7 +129,7 @@ def test_local_traffic_policy_keeps_the_client_ip_and_source_ranges_are_enforced
 
 
 def test_no_request_fails_while_all_pods_are_replaced(cluster: Cluster) -> None:
-    gateway = address(cluster, "ingress/shop")
+    gateway = ingress_endpoint(cluster)
     cluster.wait_until(lambda: curl("-H", "Host: shop.example", f"http://{gateway}/"))
     over, served, failed = threading.Event(), set[str](), list[str]()
 

@@ -8,8 +8,7 @@ import pytest
 
 from minik8s.testing import Cluster
 from minik8s.testing.cluster import KubectlError
-
-pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]
+from tests.behaviour.pods import http_get
 
 #: The nodes on which client pods run.
 NODES = ("node-1", "node-2")
@@ -40,11 +39,11 @@ def callers(cluster: Cluster) -> Iterator[dict[str, str]]:
         yield {"front": front, "other": other}
 
 
-def reached(cluster: Cluster, callers: dict[str, str], url: str) -> set[str]:
-    """Return the callers that can reach the URL from both nodes; a ``?`` suffix means from only one."""
+def reached(cluster: Cluster, callers: dict[str, str], host: str) -> set[str]:
+    """Return the callers that can reach the host from both nodes; a ``?`` suffix means from only one."""
 
     def answered(namespace: str, node: str) -> bool:
-        call = ("exec", f"--namespace={namespace}", node, "--", "curl", "--silent", "--fail", "--max-time", "1", url)
+        call = ("exec", f"--namespace={namespace}", node, "--", *http_get(host, seconds=1))
         try:
             return bool(cluster.kubectl(*call))
         except KubectlError:
@@ -68,7 +67,7 @@ def test_deny_all_then_let_one_namespace_in(callers: dict[str, str], cluster: Cl
     )
 
     def becomes(*wanted: str) -> None:
-        cluster.wait_until(lambda: reached(cluster, callers, f"http://web.{namespace}") == set(wanted), timeout=60)
+        cluster.wait_until(lambda: reached(cluster, callers, f"web.{namespace}") == set(wanted), timeout=60)
 
     becomes("front", "other")
     cluster.apply(policy("deny-all"))

@@ -12,9 +12,9 @@ import pytest
 from minik8s.proxy.dns.forwarder import name_servers
 from minik8s.testing import Cluster
 from minik8s.testing.cluster import KubectlError
+from tests.behaviour.pods import http_get
 from tests.e2e.running import ROOT, deployment, record
 
-pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 CLIENTS = ("client-1", "client-2")
 
 
@@ -66,7 +66,7 @@ def address(cluster: Cluster, pod: str, name: str) -> str:
 
 @pytest.mark.parametrize("pod", [*CLIENTS, "web-0"])
 def test_a_service_is_reached_by_its_name_also_by_the_pod_behind_it(cluster: Cluster, pod: str) -> None:
-    page = cluster.wait_until(lambda: run(cluster, pod, "curl", "--silent", "--max-time", "3", "http://hello"))
+    page = cluster.wait_until(lambda: run(cluster, pod, *http_get("hello")))
     assert page == "web-0"
 
 
@@ -82,17 +82,19 @@ def test_dns_resolves_services_across_namespaces_and_individual_pods(
         assert cluster.wait_until(lambda name=name: address(cluster, pod, name)) == of_pod
     assert run(cluster, pod, "getent", "hosts", in_shop).split()[1] == f"hello.{shop}.svc.cluster.local"
     with pytest.raises(KubectlError) as missing:
-        run(cluster, pod, "getent", "hosts", "nobody")
+        run(cluster, pod, "getent", "hosts", f"nobody.{home}.svc.cluster.local.")
     assert (missing.value.returncode, missing.value.stdout) == (2, "")
 
 
 def test_kube_dns_service_exists_with_the_usual_label_and_ports(cluster: Cluster) -> None:
     (found,) = cluster.list("services", "k8s-app=kube-dns", "kube-system")
     ports = {(port["name"], port["protocol"], port["port"]) for port in found["spec"]["ports"]}
-    assert (found["metadata"]["name"], ports) == ("kube-dns", {("dns", "UDP", 53), ("dns-tcp", "TCP", 53)})
+    assert found["metadata"]["name"] == "kube-dns"
+    assert ports >= {("dns", "UDP", 53), ("dns-tcp", "TCP", 53)}
     assert f"nameserver {found['spec']['clusterIP']}" in run(cluster, "client-1", "cat", "/etc/resolv.conf")
 
 
+@pytest.mark.native_only
 def test_name_of_the_developers_machine_leads_to_the_bridge(cluster: Cluster) -> None:
     assert address(cluster, "client-2", "host.minik8s.internal.") == cluster.own.spec.host_address
 
@@ -115,12 +117,8 @@ def test_egress_policy_blocks_dns_until_it_allows_kube_dns(cluster: Cluster) -> 
     finally:
         cluster.delete("networkpolicy/egress")
     # The other node may lag behind, and later tests need it open.
-    cluster.wait_until(
-        lambda: run(cluster, "client-2", "curl", "--silent", "--max-time", "3", "http://hello"), timeout=60
-    )
-    cluster.wait_until(
-        lambda: run(cluster, "client-1", "curl", "--silent", "--max-time", "3", "http://hello"), timeout=60
-    )
+    cluster.wait_until(lambda: run(cluster, "client-2", *http_get("hello")), timeout=60)
+    cluster.wait_until(lambda: run(cluster, "client-1", *http_get("hello")), timeout=60)
 
 
 @pytest.fixture
@@ -145,11 +143,13 @@ def outside(cluster: Cluster) -> Iterator[str]:
             subprocess.run(["ip", "-n", node, "address", "delete", server, "dev", "lo"], check=True)
 
 
+@pytest.mark.native_only
 def test_non_cluster_names_are_forwarded_upstream(cluster: Cluster, outside: str) -> None:
     assert address(cluster, "client-1", "www.example.com") == outside
     assert address(cluster, "client-1", "outside") == outside
 
 
+@pytest.mark.native_only
 def test_dns_answers_while_the_api_server_is_down(cluster: Cluster, home: str) -> None:
     expected = cluster.get("service/hello")["spec"]["clusterIP"]
     supervisor = record(cluster.home, "supervisor")

@@ -1,25 +1,14 @@
-"""A user's first hour, driven by an unmodified kubectl: the newest on the native runtime, the oldest on Docker."""
+"""A user's first hour, driven by an unmodified kubectl: the oldest on Docker, and the newest elsewhere."""
 
 import json
 import re
+import shlex
 
-import pytest
-
+from tests.behaviour.pods import http_get
 from tests.e2e.running import deployment, eventually, kubectl_of, node_port_service, run
 
-pytestmark = [pytest.mark.root, pytest.mark.binary("kubectl")]
-
 REQUESTS = 40
-CLIENT = f"""
-for _ in $(seq {REQUESTS}); do
-    if command -v python3 >/dev/null; then
-        python3 -S -c 'import os, socket; c = socket.create_connection((os.environ["WEB_SERVICE_HOST"], 80)); \
-c.send(b"GET / HTTP/1.0\\r\\n\\r\\n"); print(c.makefile().read().split()[-1])'
-    else
-        wget -q -O - "http://$WEB_SERVICE_HOST/"
-    fi
-done
-"""
+CLIENT = f"for _ in $(seq {REQUESTS}); do {shlex.join(http_get('$WEB_SERVICE_HOST', seconds=60))}; done"
 
 
 class Session:
@@ -99,19 +88,9 @@ def inspect(session):
     eventually(lambda: re.match(events, session.kubectl(f"describe pod {pod}")), "its events")
 
 
-def first_hour(session):
+def test_basic_kubectl_workflow(cluster, namespace, deployment_name):
+    session = Session(cluster, "1.27" if deployment_name == "docker" else "1.33", "mk8s.local/host")
     for step in (deploy_and_call, pass_configuration, scale_and_heal, update_and_roll_back, inspect):
         step(session)
     session.kubectl("delete all --all")
     eventually(lambda: session.kubectl("get all -o name") == "", "everything is gone")
-
-
-@pytest.mark.cluster(nodes=2)
-def test_basic_kubectl_workflow_on_the_native_runtime(cluster, namespace):
-    first_hour(Session(cluster, "1.33", "mk8s.local/host"))
-
-
-@pytest.mark.docker
-@pytest.mark.cluster(nodes=2, runtime="docker")
-def test_basic_kubectl_workflow_on_the_docker_runtime(cluster, namespace, busybox_image):
-    first_hour(Session(cluster, "1.27", busybox_image))

@@ -21,7 +21,6 @@ from tests import kubectls
 from tests.e2e.running import deployment, eventually, record, run
 from tests.waiting import stretched
 
-pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 #: Other tests of the shared cluster are denied on purpose, as users and service accounts of their own.
 COMPONENT_DENIED = re.compile(r'forbidden: User "(minik8s:|system:(?!anonymous|serviceaccount:(?!kube-system:)))')
 ECHO = "while read line; do echo got $line; done"
@@ -144,7 +143,9 @@ def test_port_forward_serves_several_connections(cluster: Cluster, binary: str) 
 
 
 def test_kubectl_proxy_and_raw_requests_reach_workloads(cluster: Cluster, services: str, binary: str) -> None:
-    for path in (f"{services}/web:http/proxy/", f"{services}/http:web:80/proxy/"):
+    [web] = cluster.list("pods", "app=web")
+    of_pod = f"/api/v1/namespaces/{cluster.namespace}/pods/{web['metadata']['name']}:8080/proxy/"
+    for path in (of_pod, f"{services}/web:http/proxy/", f"{services}/http:web:80/proxy/"):
         done = run(cluster, binary, "get", "--raw", path)
         assert done.stdout.startswith("web-"), done.stderr
     done = run(cluster, binary, "get", "--raw", f"{services}/none:http/proxy/")
@@ -157,6 +158,7 @@ def test_kubectl_proxy_and_raw_requests_reach_workloads(cluster: Cluster, servic
             assert page.read().startswith(b"web-")
 
 
+@pytest.mark.native_only
 def test_no_component_was_denied_by_authorization(cluster: Cluster) -> None:
     """Every request so far passed RBAC and the node authorizer; no component is in ``system:masters``.
 

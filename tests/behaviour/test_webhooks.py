@@ -1,15 +1,11 @@
-"""An admission webhook in a pod behind a Service, which the API server reaches from the host."""
+"""An admission webhook in a pod behind a Service."""
 
 import base64
 from typing import Any
 
-import pytest
-
 from minik8s.kubeclient import ApiError
 from minik8s.testing import Cluster
 from tests.clients.pods import pod
-
-pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]
 
 #: Refuses everything, over TLS.
 _SERVER = """

@@ -1,0 +1,58 @@
+"""Runs each test on every deployment, by parametrizing the plugin's ``cluster`` fixture."""
+
+import contextlib
+import functools
+from pathlib import Path
+
+import pytest
+
+from minik8s.kubelet.network.namespaces import entered
+from tests.behaviour.deployments import MARKS, SHAPES, STARTERS, Attached
+from tests.behaviour.differences import COMMANDS
+
+
+def pytest_generate_tests(metafunc):
+    is_native_only = metafunc.definition.get_closest_marker("native_only") or metafunc.config.getoption("--mk8s-faults")
+    names = ["native"] if is_native_only else COMMANDS
+    needs = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl")]
+    shapes = [pytest.param(SHAPES[name], id=name, marks=[*needs, *MARKS[name]]) for name in names]
+    metafunc.parametrize("cluster", shapes, indirect=True, scope="session")
+
+
+def pytest_collection_modifyitems(items):
+    """Repeat tests with older kubectls on one deployment only: the API server is the same in all."""
+
+    def is_redundant(item):
+        is_repetition = item.get_closest_marker("matrix") and item.path.parent == Path(__file__).parent
+        return is_repetition and item.callspec.params["cluster"] != SHAPES["native"]
+
+    items[:] = [item for item in items if not is_redundant(item)]
+
+
+@pytest.fixture(scope="session")
+def _clusters(_clusters, tmp_path_factory):
+    """Extend the plugin's source of clusters by the deployments that it cannot start."""
+    with contextlib.ExitStack() as cleanup:
+
+        @functools.cache
+        def start(name):
+            return cleanup.enter_context(STARTERS[name](tmp_path_factory.mktemp(name)))
+
+        yield lambda shape: start(shape["deployment"]) if "deployment" in shape else _clusters(shape)
+
+
+@pytest.fixture(autouse=True)
+def _beside_the_cluster(cluster):
+    with entered(cluster.network) if isinstance(cluster, Attached) else contextlib.nullcontext():
+        yield
+
+
+@pytest.fixture
+def deployment_name(request):
+    return next(name for name, shape in SHAPES.items() if shape == request.node.callspec.params["cluster"])
+
+
+@pytest.fixture
+def differs(deployment_name):
+    """Return a function that says whether an entry of ``differences`` applies to this test's deployment."""
+    return lambda difference: deployment_name in difference.deployments

@@ -1,0 +1,38 @@
+"""The known differences between deployments, from which docs/reference/deployments.md is generated."""
+
+from typing import NamedTuple
+
+#: Deployment -> how users start it.
+COMMANDS = {
+    "native": "sudo mk8s up",
+    "rootless": "mk8s up",
+    "docker": "sudo mk8s up --runtime docker",
+    "containerd": "sudo mk8s up --runtime containerd",
+    "kubeadm": "sudo mk8s up --layout kubeadm",
+    "compose": "docker compose up",
+}
+
+
+class Difference(NamedTuple):
+    subject: str
+    on_native: str
+    deployments: tuple[str, ...]
+    instead: str
+
+
+LOOPBACK_NODE_PORTS = Difference(
+    "NodePorts", "answer on the nodes' addresses", ("rootless", "compose"), "answer on 127.0.0.1"
+)
+RELAYED_LOAD_BALANCERS = Difference(
+    "LoadBalancer Services",
+    "can keep and filter the client's address",
+    ("rootless", "compose"),
+    "are relayed from loopback, so pods do not see it",
+)
+LOOPBACK_GATEWAYS = Difference("Gateways", "answer on their addresses", ("compose",), "answer on 127.0.0.1")
+INTERNAL_GATEWAYS = Difference("Gateways", "answer on their addresses", ("rootless",), "answer only inside the cluster")
+OWN_FILES = Difference("`hostPath`", "is a path of the machine", ("kubeadm", "compose"), "is in the node's own files")
+MACHINE_NETWORK = Difference("`hostNetwork`", "is the node's network", ("containerd",), "is the machine's")
+NO_LIMITS = Difference("Resource limits", "are enforced", ("rootless",), "need cgroups that systemd delegates")
+
+DIFFERENCES = [value for value in list(globals().values()) if isinstance(value, Difference)]
