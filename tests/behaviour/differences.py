@@ -31,7 +31,7 @@ RELAYED_LOAD_BALANCERS = Difference(
 )
 LOOPBACK_GATEWAYS = Difference("Gateways", "answer on their addresses", ("compose",), "answer on 127.0.0.1")
 INTERNAL_GATEWAYS = Difference("Gateways", "answer on their addresses", ("rootless",), "answer only inside the cluster")
-OWN_FILES = Difference("`hostPath`", "is a path of the machine", ("kubeadm", "compose"), "is in the node's own files")
+OWN_FILES = Difference("`hostPath`", "is a path of the machine", ("kubeadm",), "is in the node's own files")
 MACHINE_NETWORK = Difference("`hostNetwork`", "is the node's network", ("containerd",), "is the machine's")
 NO_LIMITS = Difference("Resource limits", "are enforced", ("rootless",), "need cgroups that systemd delegates")
 
