@@ -21,7 +21,7 @@ _PROBE_SECONDS = 2.0
 
 
 class StoreIdentity:
-    """The cluster ID that a client accepts, which ``file`` keeps across restarts. ``dial`` opens an unchecked channel."""
+    """The cluster ID that a client accepts, kept in ``file`` if given. ``dial`` opens an unchecked channel."""
 
     def __init__(self, endpoints: Sequence[str], dial: Callable[[str], Channel], file: Path | None) -> None:
         self._endpoints = list(endpoints)
