@@ -49,7 +49,8 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
         if not inventory.is_cluster(home):
             if home.exists():  # some other program's cluster.json
                 return False
-            return _stop_compose(home, progress, purge=purge) or remove_orphan(home, progress)
+            stopped_a_clone = not home.exists() and _stop_compose(home, progress, purge=purge)
+            return stopped_a_clone or remove_orphan(home, progress)
         with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
             return take_down(home, progress, purge=purge, grace_period=grace_period)
 
