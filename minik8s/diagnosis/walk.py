@@ -148,6 +148,7 @@ async def _answer(facts: Facts, graph: Graph) -> dict[str, Any]:
     seen: set[Vertex] = set()
     way = [vertex for root in graph.roots for vertex in graph.on_path(root, seen)]
     hops = list(dict.fromkeys([hop for vertex in way for hop in await settled(ranking.hops, vertex)]))
+    hops.sort(key=lambda hop: hop.name == "request")
     notes = ranking.notes(with_namespaces=facts.reader is not None and facts.reader.scope == "")
     elsewhere = [name for name in facts.stopped if Component.named(facts, name) not in graph.edges]
     for finding in diagnose_components(facts.stopped, *elsewhere).findings if elsewhere else ():
