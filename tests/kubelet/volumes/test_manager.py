@@ -188,6 +188,19 @@ async def test_an_empty_dir_in_memory_is_a_tmpfs_of_its_size(tmp_path: Path) -> 
     assert not path.exists()
 
 
+async def test_memory_empty_dir_that_has_files_on_the_disk_keeps_them(tmp_path: Path) -> None:
+    harness = Harness(tmp_path, root=True)
+    await harness.volumes.set_up(mounting_pod({"emptyDir": {}}))
+    in_memory = mounting_pod({"emptyDir": {"medium": "Memory"}})
+    file = mounted(harness, in_memory) / "file"
+    file.touch()
+    try:
+        await harness.volumes.set_up(in_memory)
+        assert file.exists()
+    finally:
+        await harness.volumes.tear_down("uid-web")
+
+
 async def test_setup_failure_names_the_volume(harness: Harness) -> None:
     with pytest.raises(VolumeFailure, match=r'MountVolume\.SetUp failed for volume "v" : configmap "c" not found'):
         await harness.volumes.set_up(mounting_pod({"configMap": {"name": "c"}}))

@@ -17,6 +17,10 @@ ONE_OFF = "com.docker.compose.oneoff"
 CONTAINERIZED = {"MK8S_CONTAINERIZED": "1"}
 #: An engine that is shutting down does not answer, and waits for us.
 EXIT_TIMEOUT = 10
+_WRONG_SOCKET = (
+    "the Docker engine's socket is not mounted: set MK8S_DOCKER_SOCKET to its path "
+    "($XDG_RUNTIME_DIR/docker.sock with rootless Docker), and run `docker compose up` again"
+)
 
 
 @contextlib.contextmanager
@@ -28,7 +32,9 @@ def engine(timeout: int = 60) -> Iterator[Any]:
         with docker.APIClient(base_url=ENGINE, version="auto", timeout=timeout) as api:
             yield api
     except docker.errors.DockerException as error:
-        raise OSError(f"the Docker engine: {error}") from error
+        path = Path(ENGINE.removeprefix("unix://"))
+        is_usable = path.is_socket() and os.access(path, os.W_OK)
+        raise OSError(f"the Docker engine: {error}" if is_usable else _WRONG_SOCKET) from error
 
 
 def host_path_of(folder: str) -> str:

@@ -42,7 +42,8 @@ def run(options: argparse.Namespace) -> NoReturn:
     lock = lock_node(options.pods / options.name, wait=True)
     assert lock is not None
     os.set_inheritable(lock, True)
-    subprocess.run(["mount", "-o", "remount,rw", "/proc/sys"], check=True)
+    if os.statvfs("/proc/sys").f_flag & os.ST_RDONLY:  # a rootless engine leaves it writable
+        subprocess.run(["mount", "-o", "remount,rw", "/proc/sys"], check=True)
     _reject_unassigned_addresses(options.flags)
     # The engine resolves pod volumes on the host, so their directory is mounted at its host path in here too.
     os.makedirs(pods, exist_ok=True)
