@@ -6,8 +6,6 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubelet import _containerized
-from minik8s.kubelet._containerized import rootdir
 from minik8s.kubelet.cri.docker import _podcgroups
 from minik8s.kubelet.cri.docker.objects import ROOT_DIR, TYPE
 from minik8s.kubelet.network.cni import attachment
@@ -47,11 +45,6 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
             _podcgroups.remove_all(root_dir, cgroup_driver)
         except OSError as error:
             problems.append(f"the pods' cgroups: {error}")
-    if _containerized.is_enabled():
-        try:
-            rootdir.release(Path(root))
-        except OSError as error:
-            problems.append(f"the mounts below {root}: {error}")
     problems += attachment.purge(Path(root, "docker", "network"))
     shutil.rmtree(os.path.join(root, "docker"), ignore_errors=True)
     return problems

@@ -1,12 +1,15 @@
 """A kubelet stops its pods when `mk8s down` asks it to, and starts none while the connection lasts."""
 
 import asyncio
+import signal
+from types import SimpleNamespace
 
 import orjson
 import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.cluster.state.home import short_path
+from minik8s.kubelet import component
 from minik8s.kubelet.cri.api import ContainerState
 from tests.kubelet.conftest import Node, state
 
@@ -48,3 +51,17 @@ async def test_pods_stop_without_failing_and_start_with_the_next_kubelet(node: N
     await node.until("all run", lambda: len(node.kubelet.cache.running()) == 4)
     once = await node.pod("once", "has failed", lambda pod: pod["status"]["phase"] == "Failed")
     assert meta.condition_is_true(once, "DisruptionTarget")
+
+
+async def test_containerized_kubelet_stops_its_pods_on_sigterm_and_then_itself(node: Node, monkeypatch) -> None:
+    handlers = {}
+    raised = []
+    monkeypatch.setattr(component, "_containerized", SimpleNamespace(is_enabled=lambda: True))
+    monkeypatch.setattr(asyncio.get_running_loop(), "add_signal_handler", handlers.__setitem__)
+    monkeypatch.setattr(signal, "raise_signal", raised.append)
+    await node.start()
+    await node.create("db")
+    await node.running("db")
+    handlers[signal.SIGTERM]()
+    await node.until("the kubelet stops itself", lambda: raised == [signal.SIGINT])
+    assert [each.state for each in await node.runtime.list_containers()] == [ContainerState.EXITED]

@@ -290,7 +290,7 @@ class ComposeProvider(Provider):
 
     def _remove_pods(self, node: str) -> None:
         pods = mount_at(self._alive("admin"), "/pods")["Source"]
-        purge = ("-m", "minik8s.kubelet.cri.docker", "--purge", f"--endpoint={dockerhost.DEFAULT}")
+        purge = ("-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={dockerhost.DEFAULT}")
         self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
 
     # -- data --

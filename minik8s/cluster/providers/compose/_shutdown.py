@@ -88,7 +88,7 @@ def _remove_pods(nodes: list[Path], on_host: str) -> None:
     """
     from minik8s.cluster.state.inventory import remove_secret_volumes
 
-    purge = [sys.executable, "-m", "minik8s.kubelet.cri.docker", "--purge", f"--endpoint={ENGINE}"]
+    purge = [sys.executable, "-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={ENGINE}"]
     purge.append(f"--grace-period={_POD_GRACE_SECONDS}")
     env = os.environ | CONTAINERIZED
     processes = {node: subprocess.Popen([*purge, f"--root-dir={on_host}/{node.name}"], env=env) for node in nodes}
