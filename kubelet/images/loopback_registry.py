@@ -6,7 +6,9 @@ the host's network; otherwise anyone who can create pods could probe the host's 
 
 import asyncio
 import os
+from concurrent.futures import ThreadPoolExecutor
 
+from minik8s.componentbase.linux import netns
 from minik8s.kubelet.cri.api import Image, ImageService, RuntimeServiceError
 from minik8s.kubelet.images.reference import InvalidReference, Reference, parse
 from minik8s.kubelet.network.namespaces import entered
@@ -49,8 +51,16 @@ class LoopbackRegistryImages:
 
     def _pull(self, image: str, auth: dict[str, str] | None) -> str:
         """Pull an image from inside the host's network namespace. Call in a thread: it runs its own event loop."""
-        with entered(f"/proc/self/fd/{self._network}"):
+
+        def pull() -> str:
             return asyncio.run(self._images.pull_image(image, auth))
+
+        if machine := netns.machine_network():
+            # Without root no thread can enter that namespace, but a new one inherits it from the thread that starts it.
+            with ThreadPoolExecutor(1) as pool:
+                return machine.submit(pool.submit, pull).result().result()
+        with entered(f"/proc/self/fd/{self._network}"):
+            return pull()
 
 
 def _parse(image: str) -> Reference | None:

@@ -170,7 +170,9 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
     if not process.program:
         debugging.set_up()  # while still in the machine's network, where an editor can reach it
     if process.namespace:
-        if process.module == "minik8s.proxy":  # it relays the machine's loopback DNS and HTTP proxy
+        has_registries = any(flag.startswith("--machine-registries=") for flag in process.flags)
+        pulls_from_machine = process.module == "minik8s.kubelet" and has_registries
+        if pulls_from_machine or process.module == "minik8s.proxy":  # which relays the machine's DNS and HTTP proxy
             netns.keep_machine_network()
         netns.enter(f"/run/netns/{process.namespace}")
     from minik8s.componentbase import clock
