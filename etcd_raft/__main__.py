@@ -57,8 +57,10 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _run(config: "ServerConfig") -> int:
+    from minik8s.componentbase import debugging
     from minik8s.componentbase.logs import log_unless_disconnected
 
+    debugging.set_up()
     try:
         import uvloop
 

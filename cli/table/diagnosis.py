@@ -31,6 +31,19 @@ WHY = (
 
 FAULTS = (
     Command(
+        "dev",
+        "local.dev:dev",
+        "Run a component of the cluster in this terminal, from your source, to change or debug it",
+        "COMPONENT",
+        f"""{_CLUSTER}-w, --watch=false: restart it whenever a source file is saved
+        --debug-port=0: let an editor attach with debugpy on this port (default: breakpoints stop in pdb)
+        """,
+        """
+        mk8s dev scheduler --watch                   # Ctrl-C hands it back
+        mk8s dev kubelet-node-1 --debug-port 5678
+        """,
+    ),
+    Command(
         "kill",
         "local.faults:kill",
         "Crash a component of the cluster; the supervisor restarts it",

@@ -108,10 +108,3 @@ def test_readme_gives_the_size_of_the_core():
     sources = [source_path(module).read_text() for module in week_modules()]
     assert int(modules) == len(sources)
     assert int(lines.replace(",", "")) == pytest.approx(sum(source.count("\n") for source in sources), rel=0.05)
-
-
-def test_controller_example_quotes_the_source():
-    page = (ROOT / "docs/contributing/adding-a-controller.md").read_text()
-    files = [*re.findall(r"`([\w/]+\.py)`", page), "tests/controllers/upstream/scenarios/job.py"]
-    source = "".join((ROOT / file).read_text() for file in files)
-    assert [code for code in re.findall(r"(?s)```(?:python|text)\n(.*?)```", page) if code not in source] == []

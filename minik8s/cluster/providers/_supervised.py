@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile
-from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Member, Provider, Row
+from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -105,6 +105,11 @@ class SupervisedProvider(Provider):
             yield True
         finally:
             control.ask_once(home, {"do": "reload", "as_it_is": True})
+
+    def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
+        from minik8s.cluster.providers.foreground import supervised
+
+        return supervised(self.home, component, debug_port)
 
     def upgrade(self, progress: Progress, timeout: float) -> None:
         import asyncio

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
@@ -47,6 +47,18 @@ class Member(NamedTuple):
     client_url: str
     peer_url: str
     directory: Path
+
+
+class Foreground(Protocol):
+    """A component on our standard streams, which starts at the first :meth:`restart`, with ``command``."""
+
+    command: list[str]
+
+    def restart(self) -> None:
+        """End the component if it runs, and start it from the present source."""
+
+    def poll(self) -> str:
+        """Describe the component's exit, once, or return "". Raises ClusterError if the cluster has taken it back."""
 
 
 class Provider(ABC):
@@ -113,6 +125,10 @@ class Provider(ABC):
     @abstractmethod
     def stopped(self, components: list[str]) -> AbstractContextManager[bool]:
         """Keep components stopped during a block, which gets whether the cluster runs. If so, start them after it."""
+
+    @abstractmethod
+    def foreground(self, component: str, debug_port: int) -> AbstractContextManager[Foreground]:
+        """Lend us a component during a block. No pause may kill it. debugpy listens on ``debug_port``, unless 0."""
 
     @abstractmethod
     def upgrade(self, progress: Progress, timeout: float) -> None:

@@ -23,7 +23,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile, _nsenter, _probe, _processtable, _rollout
 from minik8s.cluster.providers._kubeadm import programs
 from minik8s.cluster.providers._supervised import SupervisedProvider
-from minik8s.cluster.providers.interface import Member, Row
+from minik8s.cluster.providers.interface import Foreground, Member, Row
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
 
@@ -97,6 +97,19 @@ class KubeadmProvider(SupervisedProvider):
                 f"mk8s down --name {self.home.name}"
             )
         yield False
+
+    def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
+        from minik8s.cluster.providers._kubeadm.foreground import static_pod
+
+        pod = self._pods().get(component)
+        if pod is None:
+            return super().foreground(component, debug_port)
+        if component not in _STATIC_PODS:
+            raise ClusterError(f"a DaemonSet runs {component}; to restart it from your source: mk8s kill {component}")
+        if debug_port and self.spec.rootless:
+            raise ClusterError("an editor cannot reach a rootless node: leave out --debug-port for pdb")
+        address = f"{self.spec.node_address(pod.node)}:{debug_port}" if debug_port else ""
+        return static_pod(self.home, pod.node, pod.program, self._records().get(component), address)
 
     def upgrade(self, progress: Progress, timeout: float) -> None:
         from minik8s.cluster.providers._kubeadm import addons

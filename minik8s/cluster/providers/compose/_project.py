@@ -101,6 +101,7 @@ class Project:
         """Return the container of each service that has one, by service."""
         with self.engine() as api:
             listed = api.containers(all=True, filters={"label": [f"{_PROJECT}={self.name}", f"{ONE_OFF}=False"]})
+            listed.sort(key=lambda entry: entry["Created"])  # the stand-in of mk8s dev hides the original
             return {entry["Labels"][SERVICE]: api.inspect_container(entry["Id"]) for entry in listed}
 
     def has_image(self, name: str) -> bool:

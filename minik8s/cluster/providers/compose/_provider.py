@@ -27,7 +27,7 @@ from minik8s.cluster.providers import _rollout
 from minik8s.cluster.providers.compose import _files, _toolbox
 from minik8s.cluster.providers.compose._containers import SERVICE
 from minik8s.cluster.providers.compose._project import OVERRIDE, Container, Project, environment_of, mount_at
-from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Member, Provider, Row
+from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row
 from minik8s.cluster.state import origin, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
@@ -158,7 +158,35 @@ class ComposeProvider(Provider):
         finally:
             with self.project.engine() as api:
                 for name in components if was_running else ():
-                    api.start(self._components()[name]["Id"])
+                    if container := self._components().get(name):  # unless the cluster was removed meanwhile
+                        api.start(container["Id"])
+
+    @contextlib.contextmanager
+    def foreground(self, component: str, debug_port: int) -> Iterator[Foreground]:
+        from minik8s.cluster.providers.compose import _foreground
+
+        self.project.require_compose()
+        containers = self._components()
+        if component == "admin":
+            raise ClusterError("admin is no part of Kubernetes: choose another component")
+        if containers[component]["Name"].endswith(_foreground.SUFFIX):
+            raise ClusterError(f"{component} already runs in another terminal; if not, run: {self.start_command}")
+        kind, _, instance = component.partition("-")
+        is_elected = kind in ("scheduler", "controllers")
+        names = [component]
+        proxy = None
+        if kind == "kubelet":
+            names.append(f"proxy-{instance}")
+            proxy = containers[names[-1]]
+        elif instance.isdecimal() and kind != "etcd":  # another replica would get the work
+            names = [name for name in containers if re.fullmatch(rf"{kind}-\d+", name)]
+        with (
+            self.stopped(names),
+            _foreground.service(
+                self.project, containers[component], proxy, is_elected=is_elected, debug_port=debug_port
+            ) as attached,
+        ):
+            yield attached
 
     def stop(self, components: list[str]) -> None:
         """Stop components, the last to start first."""
