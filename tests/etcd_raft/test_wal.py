@@ -213,3 +213,12 @@ def test_full_disk_error_says_that_the_disk_is_full(tmp_path: Path, monkeypatch:
     with pytest.raises(WALError, match="the disk is full"):
         wal.append(None, [Entry(1, 4, b"x")])
     wal.close()
+
+
+@pytest.mark.parametrize("size", [1, 64, 65, 200])
+def test_one_byte_anywhere_tells_written_space_from_preallocated_zeros(size):
+    assert wal_module._is_zero(memoryview(bytes(size)))
+    for position in range(size):
+        data = bytearray(size)
+        data[position] = 1
+        assert not wal_module._is_zero(memoryview(data))

@@ -127,3 +127,16 @@ def test_pod_shape_ignores_fields_that_do_not_affect_node_fit() -> None:
     one, other = info("one", labels={"a": "b"}, priority=3), info("other", namespace="elsewhere")
     assert one.shape == other.shape
     assert info("bigger", requests={"cpu": "1"}).shape != one.shape
+
+
+def test_a_result_counts_the_evaluated_and_the_feasible_nodes():
+    result = Cluster(node("a"), node("b"), node("c", unschedulable=True)).algorithm.decide(info("p"))
+    assert (result.evaluated, result.feasible) == (3, 2)
+
+
+def test_least_allocated_scores_what_is_free_once_the_pod_is_placed():
+    cluster = Cluster(node("a", cpu="10", memory="10Gi"))
+    cluster.run("running", on="a", requests={"cpu": "1", "memory": "2Gi"})
+    [fit] = [plugin for plugin in cluster.plugins if plugin.name == "NodeResourcesFit"]
+    score = fit.score(info("p", requests={"cpu": "3", "memory": "4Gi"}), cluster.cache, ())
+    assert score(cluster.cache.get("a")) == (60 + 40) / 2
