@@ -51,7 +51,10 @@ def host_path(api: Any, folder: str) -> str:
 def services(api: Any, own: dict[str, Any]) -> list[dict[str, Any]]:
     """List the containers of all services in the Compose project of the inspected container ``own``."""
     labels = [f"{_PROJECT}={own['Config']['Labels'][_PROJECT]}", f"{ONE_OFF}=False"]
-    return list(api.containers(all=True, filters={"label": labels}))
+    newest: dict[str, dict[str, Any]] = {}
+    for entry in api.containers(all=True, filters={"label": labels}):  # the stand-in of mk8s dev hides the original
+        newest.setdefault(entry["Labels"][SERVICE], entry)
+    return list(newest.values())
 
 
 def lock_node(directory: Path, *, wait: bool) -> int | None:
