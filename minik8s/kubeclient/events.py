@@ -27,7 +27,7 @@ _CACHE_TTL = 3600.0  # the server's default --event-ttl
 _EXPIRE_SECONDS = 120.0
 
 
-def reference(obj: Object) -> Object:
+def reference(obj: ReadOnlyObject) -> Object:
     """Return an ObjectReference to ``obj``, which must have kind and apiVersion."""
     meta = obj["metadata"]
     fields = {

@@ -54,7 +54,7 @@ def required_labels(selector: Selector) -> dict[str, str]:
     }
 
 
-def _label_values(obj: Object) -> list[str]:
+def _label_values(obj: ReadOnlyObject) -> list[str]:
     """Return an object's index values: ``NAMESPACE/``, and ``NAMESPACE/KEY=VALUE`` for each label."""
     prefix = f"{meta.namespace(obj)}/"
     return [prefix, *(f"{prefix}{key}={value}" for key, value in meta.labels(obj).items())]
