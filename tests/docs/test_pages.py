@@ -47,7 +47,7 @@ def test_links_lead_to_existing_files_and_headings(page):
 @EACH_PAGE
 def test_named_source_files_exist(page):
     bases = ("", "tests", "etcd_raft", "tests/etcd_raft")
-    named = re.findall(r"`([\w/]+/\w+\.py)`", prose(page))
+    named = re.findall(r"(?<!Create )`([\w/]+/\w+\.py)`", prose(page))
     found = [name for name in named if source_path(name).exists() or any((ROOT / b / name).exists() for b in bases)]
     assert sorted(set(named) - set(found)) == []
 

@@ -245,7 +245,18 @@ EXPORTS = {
 }
 
 #: Their state is gone when they end, or with the next start.
-TRANSIENT = {"with", "test", "scenario simulate", "kill", "pause", "resume", "partition", "trace on", "trace off"}
+TRANSIENT = {
+    "with",
+    "dev",
+    "test",
+    "scenario simulate",
+    "kill",
+    "pause",
+    "resume",
+    "partition",
+    "trace on",
+    "trace off",
+}
 
 #: These write only through the API server, like ``create configmap`` above. A name covers its subcommands.
 THROUGH_THE_API = {
