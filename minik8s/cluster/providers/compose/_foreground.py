@@ -35,7 +35,7 @@ def service(
     command = list(container["Config"]["Cmd"])
     if is_elected:  # its command is a line of shell
         command[-1] += " --leader-elect-sole-candidate=true"
-    config = _config_of(container) | {"Cmd": ["sleep", "infinity"], "StopSignal": "SIGKILL"}
+    config: dict[str, Any] = _config_of(container) | {"Cmd": ["sleep", "infinity"], "StopSignal": "SIGKILL"}
     variables = [f"PYTHONPATH={_SOURCE}", "PYTHONUNBUFFERED=1", f"{IDENTITY_VARIABLE}={container['Name'][1:]}"]
     packages = [str(ROOT / name) for name in ("minik8s", *minik8s.TOP_LEVEL) if (ROOT / name).is_dir()]
     if debug_port:
