@@ -96,7 +96,8 @@ def test_up_returns_with_ready_nodes_and_a_kubeconfig(composed: Composed) -> Non
 
 def test_commands_that_admin_prints_show_a_page(composed: Composed) -> None:
     apply, fetch, _ = (line.split() for line in admin_log_since_its_start().splitlines() if line.startswith("  "))
-    composed.compose("exec", "-T", *apply[3:])
+    output = composed.compose("exec", "-T", *apply[3:])
+    assert f"{' '.join(apply)}\n```\n\n```text\n{output}```" in (ROOT / "README.md").read_text()
     eventually(lambda: "Hello" in curl(*fetch[1:]), "the page answers on 127.0.0.1", 240, interval=0.5)
     composed.inside("admin", "mk8s", "delete", "-f", apply[-1], "--wait=false")
 
