@@ -1,5 +1,6 @@
 """The API server's entry point: ``python -m minik8s.apiserver --etcd-servers=... --cert-dir=...``."""
 
+import gc
 import sys
 
 from minik8s.apiserver import options
@@ -12,6 +13,7 @@ def main(argv: list[str] | None = None) -> int:
     # Import the server only after the flags have been validated.
     from minik8s.apiserver.component import run
 
+    gc.freeze()  # or each full collection would pause all requests to scan the imported code
     return process.run(run(flags))
 
 

@@ -17,7 +17,7 @@ from time import monotonic
 from typing import Any, ParamSpec, TypeVar
 from weakref import WeakKeyDictionary
 
-from greenlet import getcurrent, greenlet
+from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]
 
 from minik8s.apiserver.request import Request
 from minik8s.componentbase.preemption import preempt_at
@@ -140,7 +140,7 @@ class _RunQueue:
         loop.call_soon(loop.call_soon, self._grant)
 
 
-class _Worker(greenlet):
+class _Worker(greenlet):  # type: ignore[misc]
     """A greenlet that makes one call after another: starting one costs several times as much as switching to it."""
 
     call: Any = None

@@ -83,7 +83,8 @@ async def _sync_custom(context: Context, apiservices: Endpoint) -> None:
     if context.options.enable_resource_metrics:
         wanted.add(_METRICS_API)
     for group, version in sorted(wanted):
-        await ensure(apiservices, apiservice(group, version, "true"))
+        if apiservices.cache.get(f"{version}.{group}") is None:
+            await ensure(apiservices, apiservice(group, version, "true"))
     names = {f"{version}.{group}" for group, version in wanted}
     for entry in apiservices.cache.entries():
         if entry.key not in names and _is_managed(apiservices.decode_entry(entry)):

@@ -24,8 +24,9 @@ _SLICE_SECONDS = 0.002
 _MANY_WATCHERS = 32
 _GAP_A_WATCHER = 0.00008
 _LONGEST_GAP = 0.01
-#: The objects or changes from a watch's backlog that one write looks at.
+#: The objects or changes from a watch's backlog that one write looks at, and the time that it may take.
 _BACKLOG_STEP = 100
+_BACKLOG_SECONDS = 0.01
 #: How many times the usual limits may queue up behind a backlog.
 _BEHIND_BACKLOG = 4
 
@@ -175,10 +176,12 @@ class Watcher:
         """Encode and return the next part of the backlog, which may be empty."""
         part = []
         size = 0
+        clock = self._outbox._clock
+        deadline = clock() + _BACKLOG_SECONDS
         for data in self._backlog or ():
             part.append(data)
             size += len(data)
-            if size >= WRITE_BYTES or len(part) >= _BACKLOG_STEP:
+            if size >= WRITE_BYTES or len(part) >= _BACKLOG_STEP or clock() > deadline:
                 break
         else:
             self._backlog = None

@@ -14,6 +14,7 @@ from minik8s.apimachinery.schema import DecodeError, UndecodableKindError, decod
 from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.apimachinery.versions import rank
 from minik8s.apiserver.extensions.schema import Structural
+from minik8s.componentbase.preemption import checkpoint
 
 _METADATA = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
@@ -51,6 +52,7 @@ class Version:
         here.
         """
         self._check_type_meta(value)
+        checkpoint()
         obj: Object = orjson.loads(orjson.dumps(value))
         try:
             metadata, unknown = read_metadata(obj.pop("metadata", None))

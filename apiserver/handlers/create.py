@@ -89,7 +89,7 @@ async def create_object(
             raise await _describe_name_conflict(endpoint, key, conflict) from None
         if has_resource_version:  # a dry run, in which no store replaces it
             created["metadata"]["resourceVersion"] = sent_version
-        request.warnings += endpoint.warnings(created)
+        request.warnings += await sliced(endpoint.warnings, created)
         request.warnings += unsupported.warnings(endpoint.resource, created, status=True)
         return created
     raise errors.generate_name_conflict(endpoint.resource, metadata["name"])

@@ -109,7 +109,7 @@ async def admitted_update(
     await sliced(prepare or strategy.before_update, new, current)
     await chain.validate(attributes)
     if info.subresource in ("", "scale"):
-        request.warnings += strategy.warnings(new, current)
+        request.warnings += await sliced(strategy.warnings, new, current)
 
     # A PUT or an apply states the whole object. A patch or a subresource's write sets only what it changes.
     partial = bool(info.subresource) or (info.verb == "patch" and not owned)

@@ -8,6 +8,7 @@ import ipaddress
 from collections.abc import Callable
 
 from minik8s.apimachinery.errors import FieldError, invalid_value, quote
+from minik8s.componentbase.preemption import checkpoint
 
 _NOT_AN_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 _NOT_A_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
@@ -20,6 +21,7 @@ _STRICT_ONLY = {_ZEROS, _ZEROS_CIDR, _MAPPED, _MAPPED_CIDR, _HOST_BITS}
 
 
 def validate_ip(address: str, path: str) -> list[FieldError]:
+    checkpoint()
     problem = _ip_problem(address)
     return [invalid_value(path, address, problem)] if problem else []
 
@@ -36,6 +38,7 @@ def _ip_problem(address: str) -> str:
 
 def validate_cidr(cidr: str, path: str) -> list[FieldError]:
     """Validate a CIDR, which must be a network's first address and a prefix length."""
+    checkpoint()
     problem = _cidr_problem(cidr)
     return [invalid_value(path, cidr, problem)] if problem else []
 
@@ -73,6 +76,7 @@ def without_existing_errors(field_errors: list[FieldError], before: Callable[[],
 
 def warn_of_ip(address: str, path: str) -> list[str]:
     """Return a warning if an IPv6 address is not canonical, because programs may compare addresses as strings."""
+    checkpoint()
     return _canonical_form_warnings(
         path, "address", address, "" if _ip_problem(address) else str(ipaddress.ip_address(address))
     )

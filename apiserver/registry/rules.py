@@ -27,6 +27,7 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE
+from minik8s.componentbase.preemption import checkpoint
 
 Rule = Callable[[Any, str], list[FieldError]]
 """A validation rule: takes a value and its field path, and returns the errors."""
@@ -77,6 +78,7 @@ class Items(NamedTuple):
         seen: set[Any] = set()
         path = _child_path(path, name)
         for i, item in enumerate(items):
+            checkpoint()
             item_path = f"{path}[{i}]"
             if choices and item not in choices:
                 errors.append(not_supported(item_path, item, choices))

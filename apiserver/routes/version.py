@@ -9,8 +9,10 @@ from typing import Any
 from fastapi import APIRouter, Response
 
 from minik8s.apimachinery.release import BUILD, MINOR
+from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.routes.base import FilteredRoute, json_document
+from minik8s.componentbase.preemption import checkpointed
 
 
 def router(context: Context) -> APIRouter:
@@ -20,7 +22,7 @@ def router(context: Context) -> APIRouter:
     @routes.get("/version/")
     @routes.get("/version")
     async def get_version() -> Response:
-        return json_document(document())
+        return json_document(await sliced(document))
 
     return routes
 
@@ -50,7 +52,7 @@ def _source_digest() -> str:
     """
     folder = Path(__file__).parents[1]
     digest = hashlib.sha256()
-    for path in sorted(folder.rglob("*.py")):
+    for path in checkpointed(sorted(folder.rglob("*.py"))):
         digest.update(path.relative_to(folder).as_posix().encode() + b"\0" + path.read_bytes())
     return digest.hexdigest()[:40]
 

@@ -5,6 +5,8 @@ Each function returns a list of upstream's error messages, empty if the value is
 
 import re
 
+from minik8s.componentbase.preemption import checkpoint
+
 #: Maximum lengths.
 _MAX_LABEL = 63
 _MAX_SUBDOMAIN = 253
@@ -60,6 +62,7 @@ def qualified_name(value: str) -> list[str]:
     """Validate ``name`` or ``prefix.example.com/name``, as used for label and annotation keys, resource names and
     finalizers.
     """
+    checkpoint()
     problems: list[str] = []
     prefix, slash, name = value.rpartition("/")
     if "/" in prefix:
@@ -182,6 +185,7 @@ def env_var_name(value: str) -> list[str]:
 
 def config_map_key(value: str) -> list[str]:
     """Validate a ConfigMap or Secret key. It becomes a file name, so path traversal is rejected."""
+    checkpoint()
     problems = [max_length(_MAX_SUBDOMAIN)] if len(value) > _MAX_SUBDOMAIN else []
     if not _match_config_key(value):
         message = "a valid config key must consist of alphanumeric characters, '-', '_' or '.'"

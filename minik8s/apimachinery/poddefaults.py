@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from minik8s.apimachinery import podresources, quantity
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.preemption import checkpoint
 
 _FILE_MODE = 0o644
 _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
@@ -75,6 +76,7 @@ def default_pod_spec(spec: Object) -> None:
 
 
 def _default_container(container: Object) -> None:
+    checkpoint()
     if not container.get("imagePullPolicy"):
         container["imagePullPolicy"] = _pull_policy(container.get("image", ""))
     container.setdefault("terminationMessagePath", "/dev/termination-log")

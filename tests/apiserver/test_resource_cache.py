@@ -38,6 +38,8 @@ def plain(cache: ResourceCache) -> PlainForm:
 
 async def events(watcher: Any) -> list[tuple[str, str, str]]:
     lines = (await watcher.take(0.01)).splitlines()
+    while watcher.waiting:  # a backlog comes in parts
+        lines += (await watcher.take(0)).splitlines()
     found = [orjson.loads(line) for line in lines]
     return [(e["type"], e["object"]["metadata"]["name"], e["object"]["metadata"]["resourceVersion"]) for e in found]
 

@@ -214,3 +214,10 @@ def test_long_strings_are_not_retained_in_memory(function: Callable[[str], Any],
     before = sys.getrefcount(text)
     function(text)
     assert sys.getrefcount(text) == before
+
+
+def test_managed_fields_do_not_count_as_objects() -> None:
+    """The server adds them, so a client could otherwise not write back what it has read."""
+    owned = b",".join(b'"f:k%d":{}' % number for number in range(60_000))
+    value, _ = parse_json(b'{"metadata":{"managedFields":[{"fieldsV1":{%b}}]}}' % owned)
+    assert len(value["metadata"]["managedFields"][0]["fieldsV1"]) == 60_000

@@ -22,6 +22,7 @@ from minik8s.apiserver.registry.kinds.probes import PROBES, validate_lifecycle, 
 from minik8s.apiserver.registry.kinds.resource_rules import validate_resources
 from minik8s.apiserver.registry.kinds.security import validate_container_security
 from minik8s.apiserver.registry.rules import Field, Items, Table
+from minik8s.componentbase.preemption import checkpoint
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
@@ -225,6 +226,7 @@ _PULL_POLICY = Table(Field("imagePullPolicy", need=True, choices=PULL_POLICIES))
 
 def _validate_container(container: Object, pod: PodContext, path: str) -> list[FieldError]:
     """Validate the fields common to regular, init and ephemeral containers."""
+    checkpoint()
     errors = _CONTAINER(container, path) + _validate_volume_use(container, pod, path)
     errors += _PULL_POLICY(container, path)
     if resources := container.get("resources"):

@@ -12,6 +12,7 @@ import orjson
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
 from minik8s.apimachinery.stringcache import string_cache
+from minik8s.componentbase.preemption import checkpoint
 
 _MAX_INT64_DIGITS = 19
 #: From this magnitude on, Go writes a float with an exponent.
@@ -25,6 +26,7 @@ class ElementError(ValueError):
 
 def json_text(value: Any) -> str:
     """Encode a value as compact JSON, exactly as Go's encoder does."""
+    checkpoint()
     if isinstance(value, float) and value.is_integer() and abs(value) < _EXPONENT_THRESHOLD:
         value = int(value)
     text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()

@@ -26,6 +26,9 @@ extensions: [{{name: optional}}, {{name: sets}}, {{name: two-var-comprehensions}
 #: The field number of ``ParsedExpr.expr``.
 _PARSED_EXPR = 2
 
+#: How many placeholders are declared together. An environment cannot be created in time slices.
+_GROUP_SIZE = 128
+
 #: The name prefixes of Kubernetes' own types.
 _KUBERNETES_TYPES = ("kubernetes.", "net.")
 
@@ -50,7 +53,7 @@ class Pool:
     environments that use them.
 
     Creating an environment takes milliseconds, and a schema may have rules in a hundred places, each with another
-    type of ``self``. Expressions whose variable types are all listed in ``types`` therefore share one environment.
+    type of ``self``. Expressions whose variable types are all listed in ``types`` therefore share a few environments.
     """
 
     def __init__(
@@ -63,9 +66,9 @@ class Pool:
         self._container = container
         self._extra_extensions = ", {name: bindings}" if bindings else ""
         self._environments: dict[tuple[Declared, bool], Any] = {}
-        self._placeholders = (
-            {text: f"_{index}" for index, text in enumerate(dict.fromkeys((*types, "dyn")))} if types else {}
-        )
+        self._types = list(dict.fromkeys(("dyn", *types))) if types else []
+        self._placeholders = {type_name: number for number, type_name in enumerate(self._types)}
+        self._shared: dict[frozenset[int], Any] = {}
 
     def environment(self, variables: Declared, fast: bool) -> Any:
         """Return the cached checker environment that declares ``variables``. ``fast`` selects the Pratt parser."""
@@ -82,8 +85,17 @@ class Pool:
             self._environments[variables, fast] = environment
         return environment
 
+    def _shared_environment(self, placeholders: list[int]) -> Any:
+        """Return an environment that declares the placeholders with these numbers, and the rest of their groups."""
+        groups = frozenset(number // _GROUP_SIZE for number in placeholders)
+        if groups not in self._shared:
+            numbers = (number for number in range(len(self._types)) if number // _GROUP_SIZE in groups)
+            declared = tuple((f"_{number}", self._types[number]) for number in numbers)
+            self._shared[groups] = self.environment(declared, True)
+        return self._shared[groups]
+
     def check_shared(self, expression: str, variables: Declared) -> Checked | None:
-        """Type-check an expression in the one environment that declares a placeholder variable for each of the pool's
+        """Type-check an expression in a shared environment, which declares placeholder variables for the pool's
         types. Return None if it is invalid or one of its ``variables`` has another type.
 
         To give a variable its type, the expression is wrapped as ``[_1].map(self, expression)``, where the
@@ -92,10 +104,10 @@ class Pool:
         variables = tuple((name, type_name) for name, type_name in variables if name.partition(".")[0] in expression)
         if not self._placeholders or not all(type_name in self._placeholders for _, type_name in variables):
             return None
-        environment = self.environment(tuple((name, type_name) for type_name, name in self._placeholders.items()), True)
+        environment = self._shared_environment([self._placeholders[type_name] for _, type_name in variables])
         wrapped = f"{expression}\n"  # it may end in a comment
         for name, type_name in variables:
-            wrapped = f"[{self._placeholders[type_name]}].map({name}, {wrapped})"
+            wrapped = f"[_{self._placeholders[type_name]}].map({name}, {wrapped})"
         try:
             # reject unbalanced parentheses, which could close the wrapper
             environment.compile(expression, disable_check=True)

@@ -6,6 +6,7 @@ import orjson
 
 from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
+from minik8s.componentbase.preemption import checkpoint
 
 MAX_OPERATIONS = 10_000
 #: The limit on the total bytes that copy operations add; each copy can double the document.
@@ -74,6 +75,7 @@ def _copy(value: Json) -> Json:
 
 
 def _apply_operation(document: Json, operation: Any, limits: _Limits, missing_is_null: bool) -> Json:
+    checkpoint()
     if not isinstance(operation, dict):
         raise PatchError("json: cannot unmarshal value into Go value of type jsonpatch.Operation")
     kind = operation.get("op")

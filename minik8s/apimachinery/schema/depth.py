@@ -17,6 +17,7 @@ _ENCODABLE = 254
 
 
 #: An object takes three bytes of JSON but is defaulted and validated field by field: a million take half a minute.
+#: Those in ``managedFields`` do not count: the server adds one for every field.
 MAX_OBJECTS = 50_000
 TOO_MANY = "too many objects"
 
@@ -32,7 +33,7 @@ def too_many(value: Any, text: bytes | None = None) -> bool:
         item = pending.pop()
         if type(item) is dict:
             count += 1
-            item = item.values()
+            item = (child for name, child in item.items() if name != "fieldsV1")
         elif type(item) is not list:
             continue
         pending.extend(child for child in item if type(child) is dict or type(child) is list)

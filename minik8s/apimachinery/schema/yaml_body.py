@@ -6,7 +6,7 @@ from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import MAX_OBJECTS, TOO_MANY, too_many
 from minik8s.componentbase.formats import reader
 
-#: Tighter than for files, because the server's event loop waits while a body is parsed. Aliases may stand for as many
+#: Tighter than for files, because the server parses many bodies at once. Aliases may stand for as many
 #: characters as a JSON body can hold.
 LIMITS = reader.Limits(nodes=250_000, aliased_nodes=250_000, aliased_characters=3 << 20)
 

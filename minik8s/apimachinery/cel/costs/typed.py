@@ -101,7 +101,7 @@ class Typed(Reader):
 
     def node(self, data: bytes) -> Node:
         node = super().node(data)
-        self._node_ids[id(node)] = fields(data)[_EXPR_ID]
+        self._node_ids[id(node)] = next(value for number, _, value in wire(data) if number == _EXPR_ID)
         return node
 
     def type_of(self, node: Node) -> Type:

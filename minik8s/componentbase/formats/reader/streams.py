@@ -20,6 +20,7 @@ from minik8s.componentbase.formats.reader.source import (
     decode,
     read_bytes,
 )
+from minik8s.componentbase.preemption import checkpoint
 
 if TYPE_CHECKING:
     from minik8s.componentbase.formats.reader.events import Events
@@ -120,6 +121,7 @@ def _text(data: bytes | str, source: str, warn: Warn | None = None) -> str:
     text = decode(data, source, warn).replace("\r\n", "\n")
     check_entries(text, source)
     check_documents(text.count("\n---"), source)
+    checkpoint()
     return text
 
 
