@@ -51,8 +51,10 @@ def plain_user() -> Iterator[tuple[str, ...]]:
     with subprocess.Popen(stays, stdout=subprocess.PIPE) as user:
         assert user.stdout
         user.stdout.readline()
-        yield ("nsenter", f"--target={user.pid}", "--user", "--preserve-credentials")
-        user.kill()
+        try:
+            yield ("nsenter", f"--target={user.pid}", "--user", "--preserve-credentials")
+        finally:
+            user.kill()
 
 
 class Running:
