@@ -118,6 +118,8 @@ def check_subnet(subnet: str, spec: Spec) -> None:
 
 def _allocate_ports(spec: Spec, taken: set[int], running: set[str], options: UpOptions, progress: Progress) -> None:
     for endpoint, preferred in spec.preferred_ports().items():
+        if options.adopt_running and endpoint.endswith("/backend") and not spec.has_load_balancer:
+            continue  # in an upgrade the first API server keeps its socket, so no load balancer could take the port
         if spec.rootless:
             from minik8s.cluster.host.networking import rootless
 
