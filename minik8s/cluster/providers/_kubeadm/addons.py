@@ -49,10 +49,11 @@ async def install(spec: Spec, home: Home, client: Client, progress: Progress) ->
             progress.note(f"{obj['kind']} {name} has your changes and is kept; to reset it, delete it and run up again")
 
 
-async def restart_dns(kubeconfig: Path) -> None:
+async def restart_dns(spec: Spec, kubeconfig: Path) -> None:
     """Start a rolling update of the DNS servers, as ``kubectl rollout restart`` does."""
     metadata = {"annotations": {"kubectl.kubernetes.io/restartedAt": datetime.now(UTC).isoformat()}}
-    async with Client(Config.load(str(kubeconfig)), user_agent="mk8s-upgrade") as client:
+    config = Config.load(str(kubeconfig))._replace(server=plan.api_url(spec))
+    async with Client(config, user_agent="mk8s-upgrade") as client:
         deployments = client.resource("apps/v1", "deployments")
         for deployment in (await deployments.list(_NAMESPACE, label_selector="k8s-app=kube-dns"))["items"]:
             await deployments.patch(meta.name(deployment), {"spec": {"template": {"metadata": metadata}}}, _NAMESPACE)

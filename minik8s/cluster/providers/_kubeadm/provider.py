@@ -127,7 +127,7 @@ class KubeadmProvider(SupervisedProvider):
             probe = partial(asyncio.to_thread, self._health_of_successor, name, previous)
             asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
             progress.done(f"{name} runs {BUILD}")
-        asyncio.run(addons.restart_dns(self.kubeconfig))
+        asyncio.run(addons.restart_dns(self.spec, self.kubeconfig))
 
     def _health_of_successor(self, name: str, previous: int) -> str:
         record = self._records().get(name)
