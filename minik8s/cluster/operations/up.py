@@ -300,7 +300,12 @@ def _end_faults(startup: _Startup) -> None:
         return
     from minik8s.cluster.operations import faults  # a new cluster does not need this import
 
-    faults.end_all(startup.home, startup.progress)
+    if startup.spec.rootless:  # in a fork: a new supervisor must inherit the machine's network from this process
+        from minik8s.cluster.host.networking import rootless
+
+        rootless.in_host(lambda: faults.end_all(startup.home, startup.progress))
+    else:
+        faults.end_all(startup.home, startup.progress)
 
 
 def _vacate_swapped_nodes(startup: _Startup) -> None:
