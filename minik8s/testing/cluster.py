@@ -300,7 +300,7 @@ class Cluster:
     @property
     def components(self) -> Names:
         """The names of the cluster's processes, such as ``apiserver-0``, ``scheduler`` and ``kubelet-node-1``."""
-        return sorted(provider_of(self.home).states())
+        return sorted(provider_of(self.home).states()) if self.home.exists() else []
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
         """Send a signal to a cluster component and return its pid. A killed one is soon restarted."""

@@ -1,11 +1,13 @@
 """Collects diagnostics for a failed test: events, the pods' diagnoses and logs, and the components' errors."""
 
+import contextlib
 import datetime
 import re
 from pathlib import Path
 from typing import Protocol
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.temporary import Temporary
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError
@@ -40,7 +42,10 @@ class FailureReporter:
         self._cluster = cluster
         self._began = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
         # Kept by path, because a component that starts on demand may have stopped by the time of the report.
-        self._logs = {name: cluster.log_file(name) for name in cluster.components} if cluster.own else {}
+        self._logs: dict[str, Path] = {}
+        for name in cluster.components if cluster.own else ():
+            with contextlib.suppress(ClusterError, FileNotFoundError):  # it has just stopped, or has no log yet
+                self._logs[name] = cluster.log_file(name)
         self._sizes = {name: log.stat().st_size for name, log in self._logs.items()}
 
     def sections(self) -> list[tuple[str, str]]:
