@@ -155,6 +155,12 @@ async def test_rootless_node_pulls_from_a_listed_registry_of_the_machine(plain: 
         await asyncio.to_thread(pull, f"localhost:{registry.port}")
 
 
+def test_rootless_cluster_answers_after_an_upgrade(plain: Running) -> None:
+    plain.up("--apiservers", "2")
+    plain.mk8s("upgrade")
+    assert "node-1" in plain.kubectl("get", "nodes")
+
+
 def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     said = plain.up("--nodes", "2").stdout
     assert "not root: pods have no resource limits, and egress for TCP and DNS only" in said
