@@ -20,8 +20,8 @@ from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.host import system
 from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.connection import handed_over, listen
 from minik8s.componentbase.net.httpstream import Connection, HttpError, Location
+from minik8s.componentbase.net.listeners import handed_over, listen
 from minik8s.componentbase.options import Logging
 
 _log = logging.getLogger(__name__)

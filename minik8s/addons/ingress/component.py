@@ -16,7 +16,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.host import system
-from minik8s.componentbase.net.connection import CIPHERS, listen
+from minik8s.componentbase.net.listeners import CIPHERS, listen
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config

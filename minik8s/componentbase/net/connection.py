@@ -7,8 +7,6 @@ unknown upgrade.
 
 import asyncio
 import contextlib
-import os
-import socket
 import ssl
 from typing import Any
 
@@ -17,10 +15,10 @@ import uvicorn.server
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
-from minik8s.componentbase.world import current_world
+from minik8s.componentbase.net.listeners import CIPHERS as CIPHERS
+from minik8s.componentbase.net.listeners import handed_over as handed_over
+from minik8s.componentbase.net.listeners import listen as listen
 
-#: The TLS 1.2 ciphers; TLS 1.3 has no weak ones. uvicorn's default varies by version, and used to be weak.
-CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
 #: How much a client may send after an upgrade request, before the response.
 _MAX_EARLY_BYTES = 1 << 20
 #: Go's limit on a request's headers. The parser itself has none.
@@ -28,7 +26,6 @@ MAX_HEAD_BYTES = 1 << 20
 #: Closing while the client still sends resets the connection and loses the response, so linger as long as Go's server
 #: does.
 _LINGER_SECONDS = 0.5
-_SD_LISTEN_FDS_START = 3
 _TOO_LARGE = b"HTTP/1.1 431 Request Header Fields Too Large\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
 
 
@@ -177,19 +174,3 @@ def secure(config: uvicorn.Config, cert_file: str, key_file: str, *authorities: 
     config.load()
     config.ssl = TlsFiles((cert_file, key_file, *authorities), make).listener() if cert_file else None
     return config.ssl
-
-
-def handed_over() -> list[socket.socket]:
-    """Return the listening sockets inherited through socket activation (sd_listen_fds(3))."""
-    if os.environ.get("LISTEN_PID") != str(os.getpid()):
-        return []
-    count = int(os.environ.get("LISTEN_FDS", "0"))
-    return [socket.socket(fileno=_SD_LISTEN_FDS_START + index) for index in range(count)]
-
-
-def listen(host: str, port: int) -> socket.socket:
-    """Return a socket bound to an address. Raises an OSError that names the address if it is taken."""
-    try:
-        return current_world().bind(host, port)
-    except OSError as error:
-        raise OSError(error.errno, f"cannot listen on {host}:{port}: {error.strerror}") from None

@@ -1,0 +1,26 @@
+"""Opens or inherits listening sockets. Servers without uvicorn use this too, and save its 5 MB."""
+
+import os
+import socket
+
+from minik8s.componentbase.world import current_world
+
+#: The TLS 1.2 ciphers; TLS 1.3 has no weak ones. uvicorn's default varies by version, and used to be weak.
+CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
+_SD_LISTEN_FDS_START = 3
+
+
+def handed_over() -> list[socket.socket]:
+    """Return the listening sockets inherited through socket activation (sd_listen_fds(3))."""
+    if os.environ.get("LISTEN_PID") != str(os.getpid()):
+        return []
+    count = int(os.environ.get("LISTEN_FDS", "0"))
+    return [socket.socket(fileno=_SD_LISTEN_FDS_START + index) for index in range(count)]
+
+
+def listen(host: str, port: int) -> socket.socket:
+    """Return a socket bound to an address. Raises an OSError that names the address if it is taken."""
+    try:
+        return current_world().bind(host, port)
+    except OSError as error:
+        raise OSError(error.errno, f"cannot listen on {host}:{port}: {error.strerror}") from None
