@@ -21,7 +21,7 @@ SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
 def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """What the Compose file's first service writes."""
     folder = tmp_path_factory.mktemp("pki")
-    command = SERVICES["pki"]["command"].replace("${MK8S_API_PORT:-6443}", "6443").split()
+    command = re.sub(r"\$\{\w+:-(.*?)\}", r"\1", SERVICES["pki"]["command"]).split()
     assert command[:3] == ["python", "-m", "minik8s.cluster.pki"]
     assert pki.main([word if word != "/pki" else str(folder) for word in command[3:]]) == 0
     return folder
@@ -49,8 +49,9 @@ def test_compose_components_do_not_share_private_keys(written: Path) -> None:
 def test_each_compose_service_mounts_only_its_own_directory(written: Path) -> None:
     """The directory also holds every file that the service's command names."""
     made = dict(volume.split(":") for volume in SERVICES["pki"]["volumes"])
+    assert "volumes" not in SERVICES["apiserver-lb"]
     for name, service in SERVICES.items():
-        if name == "pki":
+        if name in ("pki", "apiserver-lb"):
             continue
         at = {volume.split(":")[0]: volume.split(":")[1:] for volume in service["volumes"]}
         assert [v for v in at if v.startswith("pki")] == [f"pki-{name}"]
