@@ -209,6 +209,8 @@ def _bypass_http_proxy() -> None:
 def import_ahead(package: str) -> None:
     """Import every module that ``python -m package`` imports, including inside functions, without running it."""
     spec = importlib.util.find_spec(package) if package else None
+    if package and spec is None:
+        raise ModuleNotFoundError(f"No module named {package!r}", name=package)
     if spec and spec.submodule_search_locations:
         spec = importlib.util.find_spec(f"{package}.__main__")
     if spec is None or spec.origin is None:
