@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 import sys
+from functools import partial
 
 import pytest
 
@@ -40,6 +41,11 @@ async def assert_refused(client, url, reason):
     with pytest.raises(EtcdError) as raised:
         await client.put(b"later", b"1", timeout=0.3)
     assert not raised.value.maybe_applied
+
+
+async def knows_three_voters(member):
+    async with EtcdClient([member.url]) as client:
+        return [each.is_learner for each in await client.member_list()] == [False] * 3
 
 
 def store_command(*arguments):
@@ -106,9 +112,11 @@ async def test_added_members_join_the_store_and_outlive_its_first_member(small):
     seed.stop()
     for member in reversed(small.members):
         member.start("--grow-cluster")
-    await small.ready()
+    await small.ready()  # a learner answers too
+    for member in small.members:
+        await eventually_async(partial(knows_three_voters, member), "both are promoted", ignoring=EtcdError)
     async with small.client() as client:
-        assert [member.is_learner for member in await client.member_list()] == [False] * 3
+        await client.put(b"precious", b"2", timeout=60)  # the seed syncs its commit index with this entry
         seed.kill()
         assert await keys(client) == [b"precious"]
     assert store_command("offline", "voters", seed.folder) == "3\n"
