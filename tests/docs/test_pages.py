@@ -2,6 +2,7 @@
 
 import doctest
 import re
+import tomllib
 
 import pytest
 
@@ -108,3 +109,8 @@ def test_readme_gives_the_size_of_the_core():
     sources = [source_path(module).read_text() for module in week_modules()]
     assert int(modules) == len(sources)
     assert int(lines.replace(",", "")) == pytest.approx(sum(source.count("\n") for source in sources), rel=0.05)
+
+
+def test_the_changelogs_newest_version_is_the_packages():
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+    assert re.search(r"(?m)^## (\d.*)", (ROOT / "CHANGELOG.md").read_text())[1] == version
