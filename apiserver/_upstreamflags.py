@@ -11,26 +11,6 @@ from typing import Any
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.componentbase.flags import boolean, flag, parts, period
 
-#: The feature gates whose features are always on.
-_ENABLED = """
-AdmissionWebhookMatchConditions AggregatedDiscoveryEndpoint APIListChunking APIPriorityAndFairness
-ConsistentListFromCache ContainerRestartRules CRDValidationRatcheting CronJobTimeZone CustomResourceFieldSelectors
-CustomResourceValidationExpressions DeploymentReplicaSetTerminatingReplicas DRAAdminAccess DRAPrioritizedList
-DRAResourceClaimDeviceStatus DynamicResourceAllocation ElasticIndexedJob EnvFiles EphemeralContainers HostnameOverride
-ImageVolume InPlacePodVerticalScaling JobBackoffLimitPerIndex JobManagedBy JobPodFailurePolicy JobPodReplacementPolicy
-JobSuccessPolicy MatchLabelKeysInPodAffinity MatchLabelKeysInPodTopologySpread MaxUnavailableStatefulSet
-MutatingAdmissionPolicy OpenAPIEnums OpenAPIV3 PDBUnhealthyPodEvictionPolicy PodDeletionCost PodDisruptionConditions
-PodIndexLabel PodLevelResources PodLifecycleSleepAction PodObservedGenerationTracking PodSchedulingReadiness
-PodTopologyLabelsAdmission PortForwardWebsockets ProcMountType ServerSideApply ServerSideFieldValidation
-ServiceTrafficDistribution SidecarContainers StatefulSetAutoDeletePVC StatefulSetStartOrdinal SupplementalGroupsPolicy
-UserNamespacesSupport ValidatingAdmissionPolicy WatchBookmark WatchList
-"""
-#: The feature gates whose features are always off.
-_DISABLED = """
-AllAlpha AllowUnsafeMalformedObjectDeletion APIResponseCompression CBORServingAndStorage ContainerCheckpoint
-CoordinatedLeaderElection CrossNamespaceVolumeDataSource KMSv1 NodeLogQuery SELinuxMount StorageVersionAPI
-UnknownVersionInteroperabilityProxy
-"""
 _TUNING = "accepted for kube-apiserver, which it tunes; it has no effect here"
 
 
@@ -51,7 +31,9 @@ def _switches(check: Callable[[str, bool], bool]) -> Callable[[str], str]:
 
 
 def _gate_matches(name: str, enabled: bool) -> bool:
-    return name in (_ENABLED if enabled else _DISABLED).split()
+    from minik8s.componentbase import upstream
+
+    return upstream.gate_matches(name, enabled)
 
 
 def _api_matches(name: str, enabled: bool) -> bool:

@@ -58,7 +58,11 @@ def build_context(options: Options) -> Context:
         cacher=cacher,
         tokens=tokens,
         authenticator=Authenticator(
-            options.token_auth_file, tokens, _front_proxy(options), optional_authenticators(options, cacher)
+            options.token_auth_file,
+            tokens,
+            _front_proxy(options),
+            optional_authenticators(options, cacher),
+            anonymous=options.anonymous_auth,
         ),
         authorizer=Authorizer(options.authorization_modes, cacher, _authorization_webhook(options)),
         flows=FlowControl(cacher, sum(limits) if all(limits) else 0, options.request_timeout),

@@ -35,7 +35,9 @@ async def run(options: Options, world: World = MACHINE) -> int:
         capabilities.allow_privileged = options.allow_privileged
         context = build_context(options)
         authorities = (options.client_ca_file, options.requestheader_client_ca_file)
-        server = build(_app(context), options.tls_cert_file, options.tls_private_key_file, *authorities)
+        server = build(
+            _app(context), options.tls_cert_file, options.tls_private_key_file, *authorities, options=options
+        )
         listeners = handed_over()
         address = (options.bind_address, options.secure_port)
         # Listen unless the previous process has handed this socket over.

@@ -58,12 +58,13 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
 
 class GenericWebhook:
     """A client for the server in a kubeconfig's current context. Raises ValueError, naming ``flag``, if the file is
-    unusable.
+    unusable. ``backoff`` replaces the delay before the first retry, in seconds.
     """
 
-    def __init__(self, flag: str, path: str) -> None:
+    def __init__(self, flag: str, path: str, *, backoff: float | None = None) -> None:
         import httpx
 
+        self._backoff = _BACKOFF if backoff is None else Backoff(backoff, factor=1.5, jitter=0.2)
         try:
             config = Config.from_kubeconfig(path)
             headers = {"content-type": "application/json", "accept": "application/json"}
@@ -99,5 +100,5 @@ class GenericWebhook:
                 if retries == _ATTEMPTS - 1:
                     raise
                 log.info("%s; retrying", error)
-            await asyncio.sleep(_BACKOFF.delay(retries))
+            await asyncio.sleep(self._backoff.delay(retries))
         raise AssertionError("the last try returns or raises")

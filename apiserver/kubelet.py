@@ -11,7 +11,6 @@ from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httprequest import Headers
 from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
 
-_ADDRESS_TYPES = ("InternalIP", "ExternalIP", "Hostname", "InternalDNS", "ExternalDNS")
 _MAX_ERROR_BODY = 50 * 1024
 _DEFAULT_PORT = 10250
 
@@ -45,7 +44,7 @@ class Kubelets:
 
     def location(self, node: Object) -> Location:
         """Return where a node's kubelet listens. Hollow nodes share a loopback port, and a header tells them apart."""
-        host, port = _address(node)
+        host, port = _address(node, self._options.kubelet_preferred_address_types)
         if host.startswith(hollow.NODE_ADDRESSES) and (name := node["metadata"]["name"]).startswith("hollow-"):
             return Location("127.0.0.1", port, self._tls(), headers=((hollow.NODE_HEADER, name),))
         return Location(host, port, self._tls())
@@ -81,12 +80,12 @@ async def raise_for_status(answer: StreamedResponse) -> None:
     raise errors.internal(message or f"the kubelet answered {answer.status}")
 
 
-def _address(node: Object) -> tuple[str, int]:
+def _address(node: Object, preferred_types: tuple[str, ...]) -> tuple[str, int]:
     status = node.get("status") or {}
     by_type = {entry["type"]: entry["address"] for entry in reversed(status.get("addresses") or [])}
     endpoint = (status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}
     port = endpoint.get("Port") or _DEFAULT_PORT
-    for kind in _ADDRESS_TYPES:
+    for kind in preferred_types:
         if by_type.get(kind):
             return by_type[kind], port
     raise StatusError(500, "", f"no preferred addresses found; known addresses: {list(by_type.values())}")

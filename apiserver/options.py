@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from minik8s.apiserver._upstreamflags import UpstreamFlags
 from minik8s.apiserver.identityoptions import IdentityOptions
 from minik8s.componentbase.flags import flag, parse, period, several
-from minik8s.componentbase.options import Logging, outgoing_address
+from minik8s.componentbase.options import Logging, TlsOptions, outgoing_address
 
 _ISSUER = "https://kubernetes.default.svc.cluster.local"
 
@@ -20,7 +20,7 @@ def _port_range(text: str) -> tuple[int, int]:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Options(UpstreamFlags, IdentityOptions, Logging):
+class Options(UpstreamFlags, IdentityOptions, TlsOptions, Logging):
     """The API server's flags. An empty path means unset; durations are in seconds."""
 
     etcd_servers: tuple[str, ...] = several("", "URLs of the store's members", required=True)
@@ -81,6 +81,7 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
     )
     proxy_client_cert_file: str = flag("", "front-proxy client certificate to present to aggregated API servers")
     proxy_client_key_file: str = flag("", "key of the front-proxy client certificate")
+    anonymous_auth: bool = flag(True, "accept requests without credentials as system:anonymous")
     token_auth_file: str = flag("", 'CSV of token,user,uid,"groups"')
     authorization_modes: tuple[str, ...] = several(
         "AlwaysAllow", "AlwaysAllow, AlwaysDeny, Node, RBAC, Webhook, in this order", name="authorization-mode"
@@ -88,6 +89,9 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
     kubelet_client_certificate: str = flag("", "client certificate for the kubelets")
     kubelet_client_key: str = flag("", "key of the client certificate for the kubelets")
     kubelet_certificate_authority: str = flag("", "CA of the kubelets' serving certificates")
+    kubelet_preferred_address_types: tuple[str, ...] = several(
+        "InternalIP,ExternalIP,Hostname,InternalDNS,ExternalDNS", "types of Node address at which to reach a kubelet"
+    )
     max_requests_inflight: int = flag(
         400, "concurrent reads; with the mutating limit, the total seats of all priority levels; 0 for no limit"
     )
@@ -124,6 +128,7 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
     fault_injection_log: str = flag("", "file to which each injected fault is appended, as a line of JSON")
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         if self.cert_dir and not (self.tls_cert_file or self.tls_private_key_file):
             object.__setattr__(self, "tls_cert_file", os.path.join(self.cert_dir, "apiserver.crt"))
             object.__setattr__(self, "tls_private_key_file", os.path.join(self.cert_dir, "apiserver.key"))

@@ -24,6 +24,7 @@ from minik8s.apiserver._timeslice import next_turn
 from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.user import User
 from minik8s.componentbase.net import connection
+from minik8s.componentbase.options import TlsOptions
 from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
@@ -221,7 +222,15 @@ class Server(connection.Server):
             client.transport.abort()
 
 
-def build(app: Any, cert_file: str, key_file: str, client_ca_file: str, proxy_ca_file: str = "") -> Server:
+def build(
+    app: Any,
+    cert_file: str,
+    key_file: str,
+    client_ca_file: str,
+    proxy_ca_file: str = "",
+    *,
+    options: TlsOptions | None = None,
+) -> Server:
     """Build a server for the application. It requests a client certificate but does not require one.
 
     ``proxy_ca_file`` is an additional CA, for front proxies' certificates.
@@ -239,7 +248,7 @@ def build(app: Any, cert_file: str, key_file: str, client_ca_file: str, proxy_ca
         backlog=4096,
         timeout_keep_alive=_KEEP_ALIVE_SECONDS,
     )
-    tls = connection.secure(config, cert_file, key_file, client_ca_file, proxy_ca_file)
+    tls = connection.secure(config, cert_file, key_file, client_ca_file, proxy_ca_file, tls=options)
     if tls is not None:
         # A resumed session does not record which CA verified the client. And client-go never uses its tickets, which
         # take a third of a handshake.

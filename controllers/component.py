@@ -33,7 +33,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     enter(world)
     entries = registry.selected(options.controllers.split(","))
     config = Config.load(options.kubeconfig or None)
-    health = HealthServer.from_options(options)
+    health = _health_server(options)
     health.constant_metrics = BUILD_INFO
     health.expect_check("informer-sync")
     await health.start()
@@ -114,3 +114,11 @@ def build(
             own_context = context.with_client(accounts.client(entry.account)) if accounts and entry.account else context
             loops.append(entry.load()(own_context))
     return loops
+
+
+def _health_server(options: Options) -> HealthServer:
+    if not options.is_secured:
+        return HealthServer.from_options(options)
+    from minik8s.kubeclient.secureserving import SecureHealthServer
+
+    return SecureHealthServer(options, "kube-controller-manager")

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from minik8s.componentbase.flags import flag, parse, period, several
-from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElection, Logging, Serving
+from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElection, Logging, SecureServing
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 #: Default prefix length of a Node's pod CIDR, by IP version.
@@ -13,7 +13,7 @@ _MASKS = {4: 24, 6: 64}
 
 
 @dataclass(frozen=True, kw_only=True)
-class Options(Connecting, LeaderElection, Serving, Logging):
+class Options(Connecting, LeaderElection, SecureServing, Logging):
     controllers: str = flag("*", "controllers to run: names, '*' for the defaults, '-name' to disable one")
     leader_elect_resource_name: str = flag("kube-controller-manager", "name of the leader election Lease")
     secure_port: int = flag(10257, SECURE_PORT)
@@ -63,6 +63,7 @@ class Options(Connecting, LeaderElection, Serving, Logging):
     terminated_pod_gc_threshold: int = flag(12500, "number of terminated pods to keep", sign="any")
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         if self.local_volume_nodes and not self.local_volume_root:
             raise ValueError("--local-volume-nodes needs --local-volume-root")
         if self.allocate_node_cidrs and self.cluster_cidr:

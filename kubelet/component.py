@@ -7,6 +7,8 @@ configured when the Node gets a podCIDR. Static pods need only the runtime, so t
 
 import asyncio
 import logging
+import math
+import os
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -119,7 +121,8 @@ class Kubelet:
 
         self.layout = Layout(options.root_dir)
         self.layout.make()
-        self.machine = machine.inspect(self.layout.root, options.capacity, len(options.reserved_cpus))
+        inspected = machine.inspect(self.layout.root, options.capacity, len(options.reserved_cpus))
+        self.machine = machine.reserve(inspected, options.reserved)
         self.events = EventRecorder(client, "kubelet", options.node_name)
         self.node_state = NodeState()
         self.status_manager = StatusManager(client)
@@ -190,7 +193,9 @@ class Kubelet:
             return None
         from minik8s.kubelet.cpus.manager import CPUManager
 
-        return CPUManager(self.runtime, self.cache, self.layout.root, self.options.reserved_cpus, self._active_uids)
+        whole_cpus = math.ceil(self.options.reserved.get("cpu", 0) / 1000)
+        reserved = self.options.reserved_cpus or frozenset(sorted(os.sched_getaffinity(0))[:whole_cpus])
+        return CPUManager(self.runtime, self.cache, self.layout.root, reserved, self._active_uids)
 
     def _new_eviction_manager(self) -> EvictionManager:
         options = self.options

@@ -4,17 +4,20 @@ import posixpath
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import names, quantity
 from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
-from minik8s.componentbase.options import Connecting, Logging, outgoing_address
+from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
 from minik8s.kubelet.cpus import cpuset
 from minik8s.kubelet.sysctls import Allowlist
 from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount
 
 _EVICTION_HARD = "memory.available<100Mi,nodefs.available<3%,nodefs.inodesFree<1%,pid.available<3%"
+#: In a KubeletConfiguration, these start at its file.
+_PATH_FLAGS = ("pod-manifest-path", "client-ca-file", "tls-cert-file", "tls-private-key-file", "resolv-conf")
 _MOUNT = re.compile(r"(/[^=]*)=(/.*?)(:ro)?")
 _TAINT = re.compile(r"([^=:]+)(?:=([^:]*))?:(NoSchedule|PreferNoSchedule|NoExecute)")
 
@@ -64,6 +67,19 @@ def _capacity(text: str) -> dict[str, int]:
             raise ValueError(f"{part!r}: want cpu=4 or memory=8Gi")
         capacity[name] = quantity.value(amount)
     return capacity
+
+
+def _reservation(text: str) -> dict[str, int]:
+    """Parse ``cpu=500m,memory=1Gi`` into millicores and bytes."""
+    reserved = {}
+    for part in parts(text):
+        name, _, amount = (word.strip() for word in part.partition("="))
+        if name == "pid":
+            raise ValueError(f"not supported: {part}; use --pod-max-pids instead")
+        if name not in ("cpu", "memory", "ephemeral-storage") or quantity.milli(amount) < 0:
+            raise ValueError(f"{part!r}: want cpu=500m, memory=1Gi or ephemeral-storage=1Gi")
+        reserved[name] = quantity.milli(amount) if name == "cpu" else quantity.value(amount)
+    return reserved
 
 
 def _mounts(text: str) -> list[NodeMount]:
@@ -144,7 +160,7 @@ def _thresholds(text: str) -> dict[str, str]:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Options(Connecting, Logging):
+class Options(Connecting, TlsOptions, Logging):
     """The kubelet's configuration. Each field is a flag; ``__post_init__`` rejects invalid combinations."""
 
     kubeconfig: str = flag("", "kubeconfig file for the API server", required=True)
@@ -152,6 +168,8 @@ class Options(Connecting, Logging):
     node_ips: list[str] = flag("", "IP addresses of the node; detected by default", name="node-ip", read=_addresses)
     address: str = flag("0.0.0.0", "address that the kubelet's server listens on")
     port: int = flag(10250, "port that the kubelet's server listens on")
+    healthz_bind_address: str = flag("127.0.0.1", "address of --healthz-port")
+    healthz_port: int = flag(0, "additional port that serves /healthz by plain HTTP; 0 for none")
     root_dir: str = flag("/var/lib/kubelet", "directory for pod volumes, logs and runtime state")
     runtime_endpoint: str = flag(
         "native://",
@@ -191,11 +209,18 @@ class Options(Connecting, Logging):
     reserved_cpus: frozenset[int] = flag(
         "", "CPUs, such as 0-1,7, that are neither allocatable nor assigned exclusively", read=cpuset.parse
     )
+    system_reserved: dict[str, int] = flag(
+        "", "resources of the system, which are not allocatable: cpu=500m,memory=1Gi,...", read=_reservation
+    )
+    kube_reserved: dict[str, int] = flag("", "the same for Kubernetes' components", read=_reservation)
     max_pods: int = flag(110, "maximum number of pods on this node")
     pod_max_pids: int = flag(-1, "maximum number of processes per pod; -1 means unlimited", sign="any")
     seccomp_default: bool = flag(True, "RuntimeDefault for containers that name no seccomp profile; upstream: off")
     tls_cert_file: str = flag("", "certificate of the kubelet's server")
     tls_private_key_file: str = flag("", "private key of the kubelet's server")
+    cert_dir: str = flag(
+        "", "directory with kubelet.crt and kubelet.key, self-signed if missing; ROOT-DIR/pki if other flags need TLS"
+    )
     client_ca_file: str = flag("", "CA bundle that verifies client certificates")
     anonymous_auth: bool = flag(False, "accept requests without credentials as system:anonymous")
     token_webhook: bool = flag(True, "authenticate bearer tokens with TokenReview", name="authentication-token-webhook")
@@ -269,6 +294,7 @@ class Options(Connecting, Logging):
     log_max_files: int = flag(5, "maximum number of log files per container", name="container-log-max-files")
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         if bool(self.tls_cert_file) != bool(self.tls_private_key_file):
             raise ValueError("--tls-cert-file and --tls-private-key-file must be given together")
         if self.manifest_url and not self.manifest_url.startswith(("http://", "https://")):
@@ -277,8 +303,8 @@ class Options(Connecting, Logging):
             raise ValueError(f"--eviction-soft-grace-period must be given for {min(missing)}")
         if not 0 <= self.image_gc_low_threshold < self.image_gc_high_threshold <= 100:
             raise ValueError("--image-gc-low-threshold must be below --image-gc-high-threshold, and both from 0 to 100")
-        if self.cpu_manager_policy == "static" and not self.reserved_cpus:
-            raise ValueError("--cpu-manager-policy=static needs --reserved-cpus: the shared pool must not be empty")
+        if self.cpu_manager_policy == "static" and not (self.reserved_cpus or self.reserved.get("cpu")):
+            raise ValueError("--cpu-manager-policy=static needs --reserved-cpus, or cpu in --kube-reserved")
         if self.shutdown_grace_period_critical_pods > self.shutdown_grace_period:
             raise ValueError("--shutdown-grace-period-critical-pods must be <= --shutdown-grace-period")
         if self.shutdown_grace_period and self.shutdown_grace_period_by_pod_priority:
@@ -287,6 +313,14 @@ class Options(Connecting, Logging):
             )
         if self.log_max_files < 2:
             raise ValueError("--container-log-max-files must be 2 or more")
+
+    @property
+    def reserved(self) -> dict[str, int]:
+        """The sum of both reservations, in millicores and bytes. As upstream, ``--reserved-cpus`` replaces its CPU."""
+        names = {*self.system_reserved, *self.kube_reserved}
+        if self.reserved_cpus:
+            names.discard("cpu")
+        return {name: self.system_reserved.get(name, 0) + self.kube_reserved.get(name, 0) for name in names}
 
     @property
     def thresholds(self) -> list[Threshold]:
@@ -305,7 +339,7 @@ def read(argv: Sequence[str] | None = None) -> Options:
     return parse(Options, argv, "kubelet", description, kinds={"KubeletConfiguration": _config_file_flags})
 
 
-def _config_file_flags(document: dict[str, Any]) -> dict[str, str]:
+def _config_file_flags(document: dict[str, Any]) -> dict[str, str | Path]:
     from minik8s.kubelet.configuration import flags
 
-    return flags(document)
+    return {name: Path(value) if value and name in _PATH_FLAGS else value for name, value in flags(document).items()}

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.options import Connecting, Logging
@@ -61,4 +62,10 @@ class Options(Connecting, Logging):
 
 def read(argv: Sequence[str] | None = None) -> Options:
     description = "Routes Service addresses and ports to their endpoints on this node."
-    return parse(Options, argv, "proxy", description)
+    return parse(Options, argv, "proxy", description, kinds={"KubeProxyConfiguration": _config_file_flags})
+
+
+def _config_file_flags(document: dict[str, Any]) -> dict[str, str]:
+    from minik8s.componentbase.upstream import fields
+
+    return fields.flags("proxy", document)

@@ -184,7 +184,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
     """
     enter(world)
     client = Client(Config.load(options.kubeconfig or None), user_agent="kube-scheduler")
-    health = HealthServer.from_options(options)
+    health = _health_server(options)
     health.constant_metrics = BUILD_INFO
     deduplicate = Deduplicator()
     parts: _Parts
@@ -207,3 +207,11 @@ async def run(options: Options, world: World = MACHINE) -> None:
     finally:
         await health.stop()
         await client.close()
+
+
+def _health_server(options: Options) -> HealthServer:
+    if not options.is_secured:
+        return HealthServer.from_options(options)
+    from minik8s.kubeclient.secureserving import SecureHealthServer
+
+    return SecureHealthServer(options, "kube-scheduler")

@@ -5,14 +5,14 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from minik8s.componentbase.flags import flag, parse
-from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElection, Logging, Serving
+from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElection, Logging, SecureServing
 
 if TYPE_CHECKING:
     from minik8s.scheduler.configuration.schema import Configuration
 
 
 @dataclass(frozen=True, kw_only=True)
-class Options(Connecting, LeaderElection, Serving, Logging):
+class Options(Connecting, LeaderElection, SecureServing, Logging):
     leader_elect_resource_name: str = flag("kube-scheduler", "name of the Lease")
     secure_port: int = flag(10259, SECURE_PORT)
     #: Profiles, extenders and back-offs, where ``--config`` names a KubeSchedulerConfiguration.

@@ -45,17 +45,18 @@ from minik8s.componentbase.formats.shapes import mismatch
 #: Upstream's names in upstream's order. Few of the plugins that upstream disables by default are implemented.
 ORDER = (
     "NamespaceLifecycle", "LimitRanger", "ServiceAccount", "NodeRestriction", "TaintNodesByCondition",
-    "AlwaysPullImages", "PodSecurity", "Priority", "DefaultTolerationSeconds", "DefaultStorageClass",
-    "StorageObjectInUseProtection", "OwnerReferencesPermissionEnforcement", "PersistentVolumeClaimResize",
-    "RuntimeClass", "CertificateApproval", "CertificateSigning", "ClusterTrustBundleAttest",
-    "CertificateSubjectRestriction", "DefaultIngressClass", "DenyServiceExternalIPs", "PodTopologyLabels",
-    "MutatingAdmissionPolicy", "MutatingAdmissionWebhook", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook",
-    "ResourceQuota",
+    "AlwaysPullImages", "ImagePolicyWebhook", "PodSecurity", "Priority", "DefaultTolerationSeconds",
+    "DefaultStorageClass", "StorageObjectInUseProtection", "OwnerReferencesPermissionEnforcement",
+    "PersistentVolumeClaimResize", "RuntimeClass", "CertificateApproval", "CertificateSigning",
+    "ClusterTrustBundleAttest", "CertificateSubjectRestriction", "DefaultIngressClass", "DenyServiceExternalIPs",
+    "PodTopologyLabels", "MutatingAdmissionPolicy", "MutatingAdmissionWebhook", "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionWebhook", "ResourceQuota",
 )  # fmt: skip
 #: Enabled by default.
 DEFAULT = frozenset(ORDER) - {
     "NodeRestriction",
     "AlwaysPullImages",
+    "ImagePolicyWebhook",
     "DenyServiceExternalIPs",
     "OwnerReferencesPermissionEnforcement",
 }
@@ -123,6 +124,11 @@ def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Cal
 
         return OwnerReferencesPermissionEnforcement(context.authorizer)
 
+    def image_policy() -> Plugin:
+        from minik8s.apiserver.admission._imagepolicy import ImagePolicyWebhook  # rarely enabled
+
+        return ImagePolicyWebhook(configured.get("ImagePolicyWebhook", {}))
+
     def external_ips() -> Plugin:
         refuses_everybody = "DenyServiceExternalIPs" in context.options.enabled_admission_plugins
         return DenyServiceExternalIPs(None if refuses_everybody else context.authorizer)
@@ -135,6 +141,7 @@ def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Cal
         "NodeRestriction": lambda: NodeRestriction(context),
         "TaintNodesByCondition": TaintNodesByCondition,
         "AlwaysPullImages": AlwaysPullImages,
+        "ImagePolicyWebhook": image_policy,
         "PodSecurity": lambda: PodSecurity(
             context.endpoint("", "namespaces"),
             lister("", "namespaces"),
@@ -170,6 +177,8 @@ def configurations(path: str) -> dict[str, Object]:
     if not path:
         return {}
     document = _yaml(Path(path))
+    if "imagePolicy" in document and "kind" not in document:  # the format that preceded AdmissionConfiguration
+        return {"ImagePolicyWebhook": document}
     if document.get("kind") != "AdmissionConfiguration":
         raise ValueError(f"--admission-control-config-file: {path} is not an AdmissionConfiguration")
     if problem := mismatch(document, {"plugins": [{"name": str, "path": str, "configuration": dict}]}):

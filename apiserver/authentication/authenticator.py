@@ -30,16 +30,19 @@ class Authenticator:
         accounts: ServiceAccountTokens,
         front_proxy: Any = None,
         others: Sequence[TokenAuthenticator] = (),
+        *,
+        anonymous: bool = True,
     ) -> None:
         """Set up authentication from a static token file, if there is one, and from service account tokens.
 
         ``front_proxy`` is a ``requestheader.FrontProxy``, if one is configured. ``others`` are further token
-        authenticators, such as OIDC.
+        authenticators, such as OIDC. Without ``anonymous``, a request that has no credentials gets 401.
         """
         self._front_proxy = front_proxy
         self._tokens = tokenfile.read(token_file) if token_file else {}
         self._accounts = accounts
         self._others = others
+        self._anonymous = anonymous
         self._certificate_lifetimes = Histogram(_LIFETIME_BOUNDS)
 
     def collect(self) -> Iterator[Family]:
@@ -65,6 +68,8 @@ class Authenticator:
         else:
             token = websocket.token_of(request)
         if not token:
+            if not self._anonymous:
+                raise errors.unauthorized()
             return NOBODY
         try:
             return (await self.authenticate_token(token))[0]

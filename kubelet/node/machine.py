@@ -3,7 +3,7 @@
 import os
 import platform
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import MappingProxyType
 
@@ -28,6 +28,7 @@ class MachineInfo:
     disk: int
     reserved_cpus: int = 0  # not allocatable to pods
     huge_pages: Mapping[str, int] = field(default_factory=dict)  # resource -> bytes
+    reserved: Mapping[str, int] = field(default_factory=dict)  # resource -> millicores or bytes, not allocatable
 
 
 def inspect(root_dir: Path, claimed: Mapping[str, int] = MappingProxyType({}), reserved_cpus: int = 0) -> MachineInfo:
@@ -47,6 +48,15 @@ def inspect(root_dir: Path, claimed: Mapping[str, int] = MappingProxyType({}), r
         reserved_cpus=reserved_cpus,
         huge_pages=hugepages.reserved(),
     )
+
+
+def reserve(machine: MachineInfo, reserved: Mapping[str, int]) -> MachineInfo:
+    """Return the machine with these resources reserved. Raises ValueError if it does not have that much."""
+    capacity = {"cpu": machine.cpus * 1000, "memory": machine.memory, "ephemeral-storage": machine.disk}
+    for name, amount in reserved.items():
+        if amount > capacity[name]:
+            raise ValueError(f"--system-reserved and --kube-reserved reserve more {name} than the node has")
+    return replace(machine, reserved=reserved)
 
 
 def _read_first(*paths: str) -> str:

@@ -6,6 +6,7 @@ Upstream: ``pkg/kubelet/nodestatus``.
 from collections.abc import Collection
 from typing import Any
 
+from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
 from minik8s.apimachinery.resourcequota import is_extended
@@ -62,11 +63,14 @@ def extended(old: Object) -> dict[str, str]:
 
 
 def allocatable(machine: MachineInfo, max_pods: int) -> dict[str, str]:
-    """Return the capacity minus reserved CPUs, huge pages, the memory eviction threshold and a tenth of the disk."""
+    """Return the capacity minus reservations, huge pages, the memory eviction threshold and a tenth of the disk."""
     amounts = capacity(machine, max_pods)
-    amounts["cpu"] = str(max(0, machine.cpus - machine.reserved_cpus))
-    amounts["memory"] = f"{max(0, machine.memory - _RESERVED_MEMORY - sum(machine.huge_pages.values())) // 1024}Ki"
-    amounts["ephemeral-storage"] = str(machine.disk // 1024 * 1024 * 9 // 10)
+    millicores = (machine.cpus - machine.reserved_cpus) * 1000 - machine.reserved.get("cpu", 0)
+    memory = machine.memory - _RESERVED_MEMORY - sum(machine.huge_pages.values()) - machine.reserved.get("memory", 0)
+    disk = machine.disk // 1024 * 1024 * 9 // 10 - machine.reserved.get("ephemeral-storage", 0)
+    amounts["cpu"] = quantity.from_milli(max(0, millicores))
+    amounts["memory"] = f"{max(0, memory) // 1024}Ki"
+    amounts["ephemeral-storage"] = str(max(0, disk))
     return amounts
 
 

@@ -6,6 +6,7 @@ from typing import Any
 import uvicorn
 
 from minik8s.componentbase.net import connection
+from minik8s.componentbase.options import TlsOptions
 
 Subject = dict[str, list[str]]
 
@@ -13,19 +14,10 @@ Subject = dict[str, list[str]]
 class Protocol(connection.Protocol):
     """One client connection, available in the ASGI scope as ``connection``."""
 
-    def subject(self) -> Subject | None:
-        """Return the verified client certificate's subject, as ``{"commonName": [...], "organizationName": [...]}``."""
-        certificate = self.transport.get_extra_info("peercert")
-        if not certificate:
-            return None
-        attributes: Subject = {}
-        for part in certificate.get("subject", ()):
-            for name, value in part:
-                attributes.setdefault(name, []).append(value)
-        return attributes
 
-
-def build(app: Any, *, cert_file: str, key_file: str, client_ca_file: str) -> connection.Server:
+def build(
+    app: Any, *, cert_file: str, key_file: str, client_ca_file: str, tls: TlsOptions | None = None
+) -> connection.Server:
     """Build the TLS server for the ASGI application ``app``.
 
     With ``client_ca_file`` it requests a client certificate but does not require one; ``app`` authenticates clients
@@ -44,5 +36,5 @@ def build(app: Any, *, cert_file: str, key_file: str, client_ca_file: str) -> co
         timeout_keep_alive=60,
         timeout_graceful_shutdown=1,
     )
-    connection.secure(config, cert_file, key_file, client_ca_file)
+    connection.secure(config, cert_file, key_file, client_ca_file, tls=tls)
     return connection.Server(config)

@@ -7,7 +7,7 @@ Health endpoints need no credentials (upstream serves them on a separate port). 
 import asyncio
 import logging
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import orjson
 from starlette.applications import Starlette
@@ -16,6 +16,7 @@ from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from starlette.routing import Route
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.auth.tlsfiles import key_pair
 from minik8s.componentbase.net.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.world import current_world
@@ -26,6 +27,9 @@ from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.logs import read as read_log
 from minik8s.kubelet.server.lookup import RequestError, find, running_container
+
+if TYPE_CHECKING:
+    from minik8s.componentbase.health import HealthServer
 
 log = logging.getLogger(__name__)
 
@@ -40,18 +44,30 @@ class KubeletServer:
         self._kubelet = kubelet
         self._slis = HealthMetrics()
         options = kubelet.options
+        cert_file, key_file = self._key_pair()
         self._server = connection.build(
-            self._app(),
-            cert_file=options.tls_cert_file,
-            key_file=options.tls_private_key_file,
-            client_ca_file=options.client_ca_file,
+            self._app(), cert_file=cert_file, key_file=key_file, client_ca_file=options.client_ca_file, tls=options
         )
+        self._healthz: HealthServer | None = None
         self._task: asyncio.Task[None] | None = None
+
+    def _key_pair(self) -> tuple[str, str]:
+        """Return the files of the serving certificate and its key. They are empty for plain HTTP."""
+        options = self._kubelet.options
+        needs_tls = options.cert_dir or options.client_ca_file or options.restricts_tls
+        if options.tls_cert_file or not needs_tls:
+            return options.tls_cert_file, options.tls_private_key_file
+        return key_pair(options.cert_dir or f"{options.root_dir}/pki", "kubelet", options.node_name, options.node_ips)
 
     async def start(self) -> None:
         options = self._kubelet.options
         if not options.client_ca_file:
             log.warning("no --client-ca-file: clients can authenticate only with tokens")
+        if options.healthz_port:
+            from minik8s.componentbase.health import HealthServer
+
+            self._healthz = HealthServer(options.healthz_bind_address, options.healthz_port, metrics=False)
+            await self._healthz.start()
         listener = listen(options.address, options.port)
         self._task = asyncio.create_task(self._server.serve(sockets=[listener]), name="server")
 
@@ -61,6 +77,8 @@ class KubeletServer:
 
     async def stop(self) -> None:
         self._server.stop()
+        if self._healthz is not None:
+            await self._healthz.stop()
         if self._task is not None:
             await asyncio.gather(self._task, return_exceptions=True)
 

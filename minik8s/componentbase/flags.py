@@ -9,13 +9,15 @@
 
 The syntax is Go's: ``--flag=value``, ``--flag value``, booleans alone or with ``=true``, durations like ``1m30s``,
 lists with commas or by repetition. ``--config`` names a YAML file whose keys are flags, or a component configuration
-of upstream's kind. The command line overrides the file.
+of upstream's kind. The command line overrides the file. A flag that the dataclass lacks is looked up in the program's
+table in :mod:`.upstream`.
 """
 
 import argparse
 import dataclasses
 import itertools
 import math
+import os
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Literal, TypeVar
@@ -23,7 +25,7 @@ from typing import Any, Literal, TypeVar
 from minik8s.componentbase.formats.duration import MAX_NANOSECONDS, SECOND, parse_nanoseconds
 
 T = TypeVar("T")
-#: Converts a configuration document to flag names and values; raises ValueError.
+#: Converts a configuration document to flag names and values; raises ValueError. A ``Path`` starts at the file.
 Configured = Callable[[dict[str, Any]], Mapping[str, Any]]
 _Sign = Literal["positive", "non-negative", "any"]
 
@@ -129,10 +131,10 @@ def parse(
         metavar="FILE",
         help=" or ".join(["YAML file whose keys are flags", *kinds]),
     )
-    values = vars(parser.parse_args(argv))
+    values = _parse_arguments(parser, argv)
     try:
         if file := values.pop("config", ""):
-            values = {**vars(parser.parse_args(_from_file(file, fields, kinds))), **values}
+            values = {**_parse_arguments(parser, _from_file(file, program, fields, kinds)), **values}
         _check_required(fields, values)
         for field in fields.values():
             if field.metadata["read"] is parts and field.name in values:  # flatten repeated comma-separated values
@@ -140,6 +142,32 @@ def parse(
         return options(**values)
     except (ValueError, OSError) as error:
         parser.error(str(error))
+
+
+def _parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None) -> dict[str, Any]:
+    """Return the values of the declared flags. Exit unless the table of upstream's flags accepts all others."""
+    values, others = parser.parse_known_args(argv)
+    if not others:
+        return vars(values)
+    from minik8s.componentbase import upstream
+
+    table = upstream.unimplemented_flags(parser.prog)
+    other_parser = argparse.ArgumentParser(prog=parser.prog, usage=argparse.SUPPRESS, allow_abbrev=False)
+    for name in table:
+        other_parser.add_argument(f"--{name}", dest=name, action="append", nargs="?", const="true")
+    for name, texts in vars(other_parser.parse_args(others)).items():
+        try:
+            for text in texts or ():
+                table[name].check(f"--{name}", text)
+        except upstream.Unsupported as error:
+            other_parser.error(f"argument --{name}: {error}")
+    return vars(values)
+
+
+def _is_upstream_flag(program: str, name: str) -> bool:
+    from minik8s.componentbase import upstream
+
+    return name in upstream.unimplemented_flags(program)
 
 
 def _check_required(fields: Mapping[str, "dataclasses.Field[Any]"], values: Mapping[str, Any]) -> None:
@@ -200,7 +228,7 @@ def _check_number(name: str, value: Any, metadata: Mapping[str, Any]) -> None:
         raise ValueError("must not be negative")
 
 
-def _from_file(path: str, fields: Mapping[str, Any], kinds: Mapping[str, Configured]) -> list[str]:
+def _from_file(path: str, program: str, fields: Mapping[str, Any], kinds: Mapping[str, Configured]) -> list[str]:
     """Read a ``--config`` file and return it as command-line arguments."""
     from minik8s.componentbase.formats import reader
 
@@ -217,8 +245,10 @@ def _from_file(path: str, fields: Mapping[str, Any], kinds: Mapping[str, Configu
             raise ValueError(f"{path}: {error}") from None
     arguments = []
     for key, value in document.items():
-        if key not in fields:
+        if key not in fields and not _is_upstream_flag(program, key):
             raise ValueError(f"{path}: there is no flag --{key}")
+        if isinstance(value, os.PathLike):
+            value = os.path.join(os.path.dirname(os.path.abspath(path)), value)
         items = value if isinstance(value, list) else [value]
         for item in items or [""]:  # an empty list must override the default
             text = str(item).lower() if isinstance(item, bool) else item

@@ -9,12 +9,15 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs
 
 from minik8s.componentbase.options import Serving
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.world import current_world
+
+if TYPE_CHECKING:
+    import uvicorn
 
 log = logging.getLogger(__name__)
 
@@ -109,7 +112,10 @@ class HealthServer:
 
     async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
         """Handle a request as plain ASGI; a framework for four paths would cost memory in every process."""
-        code, text, media_type = self._respond(scope)
+        await self._send(send, *self._respond(scope))
+
+    @staticmethod
+    async def _send(send: Any, code: int, text: str, media_type: str = _PLAIN_TEXT) -> None:
         body = text.encode()
         headers = [(b"content-type", media_type.encode()), (b"content-length", b"%d" % len(body))]
         await send({"type": "http.response.start", "status": code, "headers": headers})
@@ -121,7 +127,7 @@ class HealthServer:
         """
         import uvicorn
 
-        from minik8s.componentbase.net.connection import Server, listen, secure
+        from minik8s.componentbase.net.connection import Server, listen
 
         config = uvicorn.Config(
             self,
@@ -130,12 +136,17 @@ class HealthServer:
             lifespan="off",
             ws="none",
         )
-        secure(config, *self._tls)
+        self._secure(config)
         listener = listener or listen(self.host, self.port)
         self.port = listener.getsockname()[1]
         server = Server(config)
         self._server = server
         self._task = asyncio.create_task(server.serve(sockets=[listener]), name="health")
+
+    def _secure(self, config: "uvicorn.Config") -> None:
+        from minik8s.componentbase.net.connection import secure
+
+        secure(config, *self._tls)
 
     async def stop(self) -> None:
         if self._task is None:

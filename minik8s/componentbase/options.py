@@ -2,10 +2,11 @@
 
 from dataclasses import dataclass
 
-from minik8s.componentbase.flags import flag, period
+from minik8s.componentbase.flags import flag, period, several
 
 #: The help text of ``--secure-port``, for components that override its default.
 SECURE_PORT = "port for health checks and metrics; 0 picks a free one"
+_HEALTH_PATHS = "/healthz,/readyz,/livez"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,6 +25,51 @@ class Serving:
     secure_port: int = flag(0, SECURE_PORT)
     tls_cert_file: str = flag("", "serving certificate; without one, plain HTTP is served")
     tls_private_key_file: str = flag("", "private key of --tls-cert-file")
+
+
+@dataclass(frozen=True, kw_only=True)
+class TlsOptions:
+    """The flags that narrow what a TLS server accepts."""
+
+    tls_min_version: str = flag(
+        "",
+        "oldest TLS version to accept, such as VersionTLS13; those before VersionTLS12 are always refused",
+        choices=("VersionTLS10", "VersionTLS11", "VersionTLS12", "VersionTLS13", ""),
+    )
+    tls_cipher_suites: tuple[str, ...] = several("", "TLS 1.2 suites to allow, by Go's names; weak ones stay off")
+
+    def __post_init__(self) -> None:
+        if self.tls_cipher_suites:
+            from minik8s.componentbase.auth import tlspolicy
+
+            tlspolicy.check_suites(self.tls_cipher_suites)
+
+    @property
+    def restricts_tls(self) -> bool:
+        return bool(self.tls_min_version or self.tls_cipher_suites)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SecureServing(TlsOptions, Serving):
+    """The flags that protect the endpoints of the scheduler and the controller manager. Each implies HTTPS."""
+
+    cert_dir: str = flag("", "directory for a self-signed certificate, without --tls-cert-file")
+    client_ca_file: str = flag("", "CA bundle that verifies client certificates")
+    authentication_kubeconfig: str = flag("", "kubeconfig with which to review callers' tokens")
+    authorization_kubeconfig: str = flag("", "kubeconfig with which to authorize callers")
+    authorization_always_allow_paths: tuple[str, ...] = several(
+        _HEALTH_PATHS, "paths that need no authorization; if this and the three flags above are unset, none does"
+    )
+
+    @property
+    def restricts_callers(self) -> bool:
+        has_other_paths = ",".join(self.authorization_always_allow_paths) != _HEALTH_PATHS
+        files = (self.client_ca_file, self.authentication_kubeconfig, self.authorization_kubeconfig)
+        return has_other_paths or any(files)
+
+    @property
+    def is_secured(self) -> bool:
+        return self.restricts_tls or self.restricts_callers or bool(self.cert_dir)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,9 +1,11 @@
 """Loads and validates a KubeSchedulerConfiguration, with one-line error messages."""
 
+import copy
 from typing import Any
 
 from pydantic import ValidationError
 
+from minik8s.componentbase.upstream import fields as upstream_fields
 from minik8s.scheduler.configuration.profiles import enabled_plugins
 from minik8s.scheduler.configuration.schema import Configuration
 
@@ -24,12 +26,23 @@ _FLAGS = {
 def read(document: dict[str, Any]) -> Configuration:
     """Validate a configuration document. Raises ValueError listing all problems."""
     try:
-        configuration = Configuration.model_validate(document)
+        configuration = Configuration.model_validate(_implemented(document))
     except ValidationError as error:
         raise ValueError("; ".join(_format_error(problem) for problem in error.errors())) from None
     for profile in configuration.profiles:
         enabled_plugins(profile)
     return configuration
+
+
+def _implemented(document: dict[str, Any]) -> dict[str, Any]:
+    """Check upstream's other fields against the scheduler's table, and return the document without them."""
+    remaining = copy.deepcopy(document)
+    for path, setting, value in upstream_fields.walk("scheduler", document):
+        group, _, field = path.rpartition(".")
+        if setting is not None and setting.status != "implemented" and group in ("", *_FLAGS):
+            upstream_fields.check(setting, value)
+            del (remaining[group] if group else remaining)[field]
+    return remaining
 
 
 def flags(document: dict[str, Any]) -> dict[str, Any]:

@@ -3,6 +3,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.options import read
 from tests.kubelet.test_options import NEEDED
 
@@ -41,7 +42,8 @@ staticPodURLHeader: {X-One: [a, b]}
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("cgroupDriver: systemd", "cgroupDriver is not supported"),
+        ("readOnlyPort: 10255", "readOnlyPort is not supported: 10255; there is no unauthenticated port"),
+        ("enableServer: false", "enableServer is not supported"),
         ("authentication: {x509: {file: a}}", "authentication.x509.file is not supported"),
         ("maxPods: [1]", "maxPods: want a single value"),
         ("clusterDNS: 10.96.0.10", "clusterDNS: want a list"),
@@ -57,3 +59,14 @@ def test_invalid_configuration_field_is_rejected_by_name(
     with pytest.raises(SystemExit):
         read([*NEEDED, f"--config={file}"])
     assert said in capsys.readouterr().err
+
+
+def test_reserved_resources_are_not_allocatable(tmp_path: Path) -> None:
+    file = tmp_path / "kubelet.yaml"
+    file.write_text(HEAD + "systemReserved: {cpu: 500m, memory: 1Gi}\nkubeReserved: {cpu: 1, ephemeral-storage: 1Ki}")
+    reserved = read([*NEEDED, f"--config={file}"]).reserved
+    node = replace(machine.inspect(tmp_path), cpus=4, memory=2148 << 20, disk=10240, huge_pages={})
+    expected = {"cpu": "2500m", "memory": "1048576Ki", "ephemeral-storage": "8192", "pods": "5"}
+    assert status.allocatable(machine.reserve(node, reserved), 5) == expected
+    with pytest.raises(ValueError, match="more cpu than the node has"):
+        machine.reserve(replace(node, cpus=1), reserved)

@@ -41,7 +41,7 @@ def test_upstreams_flags_are_understood() -> None:
         "--shutdown-grace-period-critical-pods=10s",
         "--shutdown-grace-period-by-pod-priority=high=10",
         "--allowed-unsafe-sysctls=vm.swappiness",
-        "--rotate-certificates",
+        "--rotate-keys",
         "--hostname-override=not_a_name",
     ],
 )

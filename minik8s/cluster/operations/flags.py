@@ -6,9 +6,11 @@ import sys
 from difflib import get_close_matches
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.config import componentpatches
 from minik8s.cluster.planning.config.schema import Cluster, Component, Node
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.processes import control
+from minik8s.componentbase.upstream import Setting, Unsupported, unimplemented_flags
 
 _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
 #: What a component prints for one of upstream's flags that it knows but does not implement.
@@ -31,18 +33,41 @@ def check(config: Cluster, notes: list[str], upstream: dict[str, str] | None = N
     """Raise ClusterError if the configuration passes a component a flag that it does not have.
 
     An unknown or unsupported flag that came from a kubeadm patch is instead removed from ``config``, with a message
-    added to ``notes``. Upstream's binaries, named in ``config`` or by ``upstream`` (``--upstream``), check their own
-    flags later.
+    added to ``notes``, unless it restricts access. Upstream's binaries, named in ``config`` or by ``upstream``
+    (``--upstream``), check their own flags later.
     """
-    flag_sets = _flags_of_ours(config, upstream or {})
+    upstream = upstream or {}
+    replaced = [*config.upstream, *(name.partition("-")[0] for name, path in upstream.items() if path)]
+    replaced += [name for node in config.nodes or [] for name in node.upstream]
+    componentpatches.apply(config, notes, replaced)
+    flag_sets = _flags_of_ours(config, upstream)
     known = _drop_unsupported(flag_sets, config.foreign, notes)
     for component, flags in flag_sets:
         unknown = [name for name in flags if name not in known[component]]
+        table = unimplemented_flags(component) if unknown else {}
         for name in unknown:
+            if name in table:
+                _check_unimplemented(component, table[name], flags, config.foreign, notes)
+                continue
             if name not in config.foreign:
                 raise _unknown_flag(component, name, known[component])
             del flags[name]
             notes.append(f"--{name} of {component} has no effect: it has no such flag here")
+    notes[:] = dict.fromkeys(notes)  # nodes often have the same flags
+
+
+def _check_unimplemented(
+    component: str, setting: Setting, flags: dict[str, str], droppable: set[str], notes: list[str]
+) -> None:
+    """Check one of ``flags`` against the table of upstream's, and remove it if it is ``droppable``."""
+    name = f"--{setting.flag} of {component}"
+    if setting.flag in droppable:
+        componentpatches.check_droppable(setting, name, flags.pop(setting.flag), notes)
+        return
+    try:
+        setting.check(name, flags[setting.flag], notes.append)
+    except Unsupported as error:
+        raise _InvalidFlags(component, f"argument --{setting.flag}: {error}") from None
 
 
 def _unknown_flag(component: str, name: str, known: set[str]) -> ClusterError:

@@ -16,6 +16,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
 
+_FIRST_FREE_PORT = 28000
 _MAX_MEMBERS = 7
 _MAX_API_SERVERS = 9
 
@@ -61,6 +62,7 @@ class ClusterConfigFile:
         options.layout = options.layout or self._config.layout
         _check_names(options)
         _check_ports(options)
+        _choose_free_ports(options, progress)
 
         result = up(options, progress)
         asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))
@@ -143,7 +145,27 @@ def _check_ports(options: UpOptions) -> None:
     already_published = Spec.load(home).settings.get("published", []) if record and record.alive else []
     for mapping in options.settings["published"]:
         protocol, _, port, node, target = mapping
-        if mapping not in already_published and protocol == "tcp" and not ports.is_free(port):
+        if port > 0 and mapping not in already_published and protocol == "tcp" and not ports.is_free(port):
             raise ClusterError(
                 f"host port {port}, mapped to port {target} of {node}, is in use by {ports.holder(port)}"
             )
+
+
+def _choose_free_ports(options: UpOptions, progress: Progress) -> None:
+    """Give each mapping that has no host port the one that it had before, if that is available, or else a free one."""
+    home = Home(options.name, options.parent)
+    mappings = options.settings["published"]
+    taken = {port for _, _, port, _, _ in mappings}
+    for index, (protocol, address, port, node, target) in enumerate(mappings):
+        if port > 0:
+            continue
+        stored = Spec.load(home).settings.get("published", []) if home.exists() else []
+        unclaimed = [old for _, _, old, _, _ in stored if old not in taken]
+        previous = next((old for old in unclaimed if [protocol, address, old, node, target] in stored), None)
+        if previous and pidfile.running(home, "published"):
+            port = previous
+        else:
+            port = ports.choose(previous or _FIRST_FREE_PORT, taken)
+        taken.add(port)
+        mappings[index] = [protocol, address, port, node, target]
+        progress.note(f"port {target}/{protocol} of {node} is published at {address}:{port}")

@@ -44,7 +44,8 @@ def _enter_and_get(pid: int, url: str) -> str:
         return str(error)
     finally:
         connection.close()
-    return "ok" if status == http.client.OK else f"HTTP {status}"
+    # With --anonymous-auth=false, that the API server answers is all that can be known without credentials.
+    return "ok" if status in (http.client.OK, http.client.UNAUTHORIZED) else f"HTTP {status}"
 
 
 def _describe(argument: str) -> tuple[str, int]:

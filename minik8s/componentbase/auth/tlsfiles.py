@@ -68,3 +68,13 @@ def _stamp(file: str) -> tuple[int, int] | None:
     except OSError:
         return None
     return status.st_mtime_ns, status.st_ino
+
+
+def key_pair(directory: str, name: str, host: str, addresses: Iterable[str]) -> tuple[str, str]:
+    """Return the paths of ``NAME.crt`` and ``NAME.key`` in a ``--cert-dir``. Self-sign them if both are missing."""
+    files = (os.path.join(directory, f"{name}.crt"), os.path.join(directory, f"{name}.key"))
+    if not any(map(os.path.exists, files)):
+        from minik8s.componentbase.auth import selfsigned
+
+        selfsigned.write(*files, name, [host], addresses)
+    return files

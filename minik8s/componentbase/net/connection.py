@@ -18,6 +18,7 @@ from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.net.listeners import CIPHERS as CIPHERS
 from minik8s.componentbase.net.listeners import handed_over as handed_over
 from minik8s.componentbase.net.listeners import listen as listen
+from minik8s.componentbase.options import TlsOptions
 
 #: How much a client may send after an upgrade request, before the response.
 _MAX_EARLY_BYTES = 1 << 20
@@ -54,6 +55,17 @@ class Protocol(HttpToolsProtocol):
         await self._application(scope, receive, send)
         if self.transport.is_closing():
             send.__self__.disconnected = True
+
+    def subject(self) -> dict[str, list[str]] | None:
+        """Return the verified client certificate's subject, as ``{"commonName": [...], "organizationName": [...]}``."""
+        certificate = self.transport.get_extra_info("peercert")
+        if not certificate:
+            return None
+        attributes: dict[str, list[str]] = {}
+        for part in certificate.get("subject", ()):
+            for name, value in part:
+                attributes.setdefault(name, []).append(value)
+        return attributes
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Break the reference cycles, so that the TLS buffers are freed now and not by a later collection."""
@@ -155,7 +167,9 @@ class Server(uvicorn.server.Server):
         self._stop.set()
 
 
-def secure(config: uvicorn.Config, cert_file: str, key_file: str, *authorities: str) -> ssl.SSLContext | None:
+def secure(
+    config: uvicorn.Config, cert_file: str, key_file: str, *authorities: str, tls: TlsOptions | None = None
+) -> ssl.SSLContext | None:
     """Enable TLS on a uvicorn config, reloading the files when they change, and return the TLS context. If
     ``cert_file`` is empty, the server stays plain HTTP and None is returned.
 
@@ -166,6 +180,10 @@ def secure(config: uvicorn.Config, cert_file: str, key_file: str, *authorities: 
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(cert_file, key_file or None)
         context.set_ciphers(CIPHERS)
+        if tls is not None and tls.restricts_tls:
+            from minik8s.componentbase.auth import tlspolicy
+
+            tlspolicy.restrict(context, tls.tls_min_version, tls.tls_cipher_suites)
         for file in filter(None, authorities):
             context.load_verify_locations(file)
             context.verify_mode = ssl.CERT_OPTIONAL

@@ -45,6 +45,9 @@ class IdentityServer:
         if review["kind"] == "EventList":
             return {}
         spec = review["spec"]
+        if review["kind"] == "ImageReview":
+            is_pinned = not any(container["image"].endswith(":latest") for container in spec["containers"])
+            return {"status": {"allowed": is_pinned, "reason": "latest is not a version"}}
         if review["kind"] == "TokenReview":
             user = self.users.get(spec["token"])
             return {"status": {"authenticated": user is not None, "user": user or {}}}

@@ -39,7 +39,7 @@ def plugins(point: str, **sets: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("fields", "said"),
     [
-        ({"parallelism": 16}, "parallelism is not supported"),
+        ({"enableProfiling": True}, "enableProfiling is not supported"),
         ({"apiVersion": "kubescheduler.config.k8s.io/v1beta3"}, "apiVersion: Input should be"),
         ({"leaderElection": {"leaseDuration": "soon"}}, "leaderElection.leaseDuration: invalid duration"),
         ({"podInitialBackoffSeconds": 20}, "podMaxBackoffSeconds must be greater"),

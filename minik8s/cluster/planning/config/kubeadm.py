@@ -3,7 +3,7 @@
 We do not run kubeadm, but most patches only set ``extraArgs`` or ``nodeRegistration``, which can be honoured; other
 fields produce a note. File paths in flags refer to kind's node container, and are mapped back to the host through
 ``extraVolumes`` and ``extraMounts``. Both ``v1beta3`` (a map of arguments) and ``v1beta4`` (a list of names and
-values) are accepted.
+values) are accepted. Patches of a component's own configuration are left to :mod:`.componentpatches`.
 """
 
 from typing import Any
@@ -47,6 +47,13 @@ def _apply(patch: dict[str, Any], nodes: list[Node], config: Cluster, notes: lis
     kind = patch.get("kind")
     if kind == "ClusterConfiguration":
         _apply_cluster_configuration(patch, config, notes)
+        return
+    if kind in ("KubeletConfiguration", "KubeProxyConfiguration"):
+        first = next((node for node in config.nodes or [] if node.role != "worker"), None)
+        if first is None or any(node is first for node in nodes):
+            config._component_patches.append(patch)
+        else:
+            notes.append(f"{_FIELD}: {kind} has no effect on a node that joins: as in kind, all use the first node's")
         return
     if kind not in _NODE_KINDS:
         notes.append(f"{_FIELD}: {kind or 'a patch without kind'} has no effect: flags are set below flags:")

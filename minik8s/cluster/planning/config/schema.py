@@ -110,18 +110,21 @@ class PortMapping(_Model):
     """A host port forwarded to a port of a node: a NodePort, or a pod's hostPort."""
 
     containerPort: Port
-    hostPort: Annotated[_Integer, Field(ge=0, le=65535)] = 0  # 0: same as containerPort
+    hostPort: Annotated[_Integer, Field(ge=-1, le=65535)] = 0  # -1: a free port; 0: see Cluster._free_ports
     listenAddress: Annotated[IPv4Address, BeforeValidator(lambda text: text or "127.0.0.1")] = IPv4Address("127.0.0.1")
     protocol: Annotated[Literal["TCP", "UDP"], BeforeValidator(lambda name: str(name or "TCP").upper())] = "TCP"
 
+    _has_host_port: bool = PrivateAttr(default=True)
+
     @model_validator(mode="after")
     def _same_port(self) -> Self:
+        self._has_host_port = bool(self.hostPort)
         self.hostPort = self.hostPort or self.containerPort
         return self
 
 
 class Mount(_Model):
-    """A host directory that the node's hostPath volumes see at ``containerPath``. Other paths are the host's own."""
+    """A host directory that the kubelet and hostPath volumes see at ``containerPath``. Other paths are the host's."""
 
     containerPath: Annotated[str, Field(pattern=r"^/[^,=]*$")]
     hostPath: Annotated[str, Field(pattern=r"^[^,=]+$")]
@@ -258,6 +261,16 @@ class Cluster(_Model):
     containerdConfigPatchesJSON6902: list[str] = []
 
     _foreign: set[str] = PrivateAttr(default_factory=set)
+    _component_patches: list[dict[str, Any]] = PrivateAttr(default_factory=list)
+
+    @model_validator(mode="after")
+    def _free_ports(self) -> Self:
+        """In a file with kind's ``apiVersion``, an omitted hostPort is a free port instead of the containerPort."""
+        for node in self.nodes or []:
+            for mapping in node.extraPortMappings:
+                if self.apiVersion and not mapping._has_host_port:
+                    mapping.hostPort = -1
+        return self
 
     @field_validator("nodes")
     @classmethod

@@ -158,12 +158,12 @@ def _flags(values: dict[str, str], folder: Path) -> list[str]:
 
 
 def _published(nodes: list[Node], names: list[str]) -> list[list[Any]]:
-    """Return each port mapping as ``[protocol, host address, host port, node, node port]``."""
+    """Return each port mapping as ``[protocol, host address, host port, node, node port]``; -1 is a free port."""
     mappings = []
     taken = set[tuple[str, int]]()
     for name, node in zip(names, nodes, strict=True):
         for port in node.extraPortMappings:
-            if (port.protocol, port.hostPort) in taken:
+            if port.hostPort > 0 and (port.protocol, port.hostPort) in taken:
                 raise ClusterError(f"host port {port.hostPort} is mapped twice")
             taken.add((port.protocol, port.hostPort))
             mappings.append([port.protocol.lower(), str(port.listenAddress), port.hostPort, name, port.containerPort])

@@ -9,6 +9,7 @@ from minik8s.cluster.planning._kubeadm import Flags
 from minik8s.cluster.providers._kubeadm import programs
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.flags import boolean
 from minik8s.componentbase.formats import reader
 from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 
@@ -111,7 +112,12 @@ def _api_server(flags: Flags, address: str) -> Object:
     flags = flags | {"advertise-address": address}
     del flags["cluster-dns"]  # the Service kube-dns comes with the Deployment
     endpoint = {"host": address, "port": plan.API_PORT, "scheme": "HTTPS"}
-    return _static_pod("kube-apiserver", flags, {"k8s-certs": (PKI, "DirectoryOrCreate")}, "250m", probes(endpoint))
+    container = probes(endpoint)
+    if not boolean(flags.get("anonymous-auth", "true")):  # an HTTP probe would get 401
+        for probe in container.values():
+            del probe["httpGet"]
+            probe["tcpSocket"] = {"host": address, "port": plan.API_PORT}
+    return _static_pod("kube-apiserver", flags, {"k8s-certs": (PKI, "DirectoryOrCreate")}, "250m", container)
 
 
 def _elected(component: str, flags: Flags, node: str, cpu: str, volumes: Volumes) -> Object:

@@ -1,0 +1,78 @@
+"""Translates the KubeletConfiguration and KubeProxyConfiguration of kind's ``kubeadmConfigPatches`` into flags."""
+
+from collections.abc import Collection
+from typing import Any
+
+from minik8s.apimachinery.patch import json_merge
+from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.config.kubeadm import _FIELD, _set_default_flags
+from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.componentbase.upstream import Setting, Unsupported, fields
+
+_COMPONENTS = {"KubeletConfiguration": "kubelet", "KubeProxyConfiguration": "proxy"}
+#: Flags that the cluster sets itself, and that restrict nothing.
+_OWN_FLAGS = (
+    "cluster-cidr", "cluster-domain", "container-runtime-endpoint", "healthz-bind-address", "healthz-port",
+    "hostname-override", "kubeconfig", "metrics-bind-address", "port", "tls-cert-file", "tls-private-key-file",
+)  # fmt: skip
+#: kubeadm's values, for which the cluster has equivalents.
+_KUBEADM_VALUES = {
+    "address": "0.0.0.0",
+    "client-ca-file": "/etc/kubernetes/pki/ca.crt",
+    "cluster-domain": "cluster.local",
+    "pod-manifest-path": "/etc/kubernetes/manifests",
+}
+
+
+def apply(config: Cluster, notes: list[str], upstream: Collection[str]) -> None:
+    """Add the patches' flags to ``config``, except for the components that are ``upstream``'s on some node."""
+    for kind, component in _COMPONENTS.items():
+        patches = [patch for patch in config._component_patches if patch["kind"] == kind]
+        if not patches:
+            continue
+        if component in upstream:
+            notes.append(f"{_FIELD}: {kind} has no effect with upstream's {component}: set its flags below flags:")
+            continue
+        try:
+            flags = _flags(kind, patches, notes)
+        except ValueError as error:
+            raise ClusterError(f"{_FIELD}: {kind}: {error}") from None
+        mode = flags.pop("proxy-mode", "iptables")
+        if mode == "nftables":
+            config.networking.kubeProxyMode = "nftables"
+        elif mode != "iptables":
+            notes.append(f"{_FIELD}: mode of {kind} has no effect: Services are forwarded by iptables or nftables")
+        _set_default_flags(config, config.flags, component, flags, notes)
+
+
+def check_droppable(setting: Setting, name: str, value: str, notes: list[str]) -> None:
+    """Check a setting of a patch, and note it if it has no effect. Raises ClusterError if it would restrict access."""
+    try:
+        setting.check(name, value, notes.append)
+    except Unsupported as error:
+        if setting.status == "guarded":
+            raise ClusterError(f"{name} is {error}") from None
+        notes.append(f"{name} has no effect: {error}")
+
+
+def _flags(kind: str, patches: list[dict[str, Any]], notes: list[str]) -> dict[str, str]:
+    document: dict[str, Any] = {}
+    for patch in patches:
+        document = json_merge.apply(document, patch)
+    document.pop("metadata", None)  # kind once matched patches by name
+    flags = {}
+    for path, setting, value in fields.walk(_COMPONENTS[kind], document):
+        name = f"{_FIELD}: {path} of {kind}"
+        if setting is None:
+            notes.append(f"{name} has no effect: there is no such field")
+            continue
+        text = fields.flag_value(setting, value)
+        if text is None or text == _KUBEADM_VALUES.get(setting.flag):
+            continue
+        if setting.flag in _OWN_FLAGS:
+            notes.append(f"{name} has no effect: the cluster sets it")
+        elif setting.status == "implemented":
+            flags[setting.flag] = text
+        else:
+            check_droppable(setting, name, text, notes)
+    return flags
