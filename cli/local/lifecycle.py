@@ -152,6 +152,11 @@ def _add_cluster_flags(parser: Parser) -> None:
         help="run this upstream binary as apiserver, scheduler, controllers, kubelet or proxy, or on one node as "
         "kubelet-NODE or proxy-NODE; an empty PATH selects minik8s's own again",
     )
+    parser.add_argument(
+        "--kubernetes-version",
+        metavar="VERSION",
+        help="download upstream's control plane of this version, such as 1.33 or v1.33.4, and run it with our nodes",
+    )
     parser.add_argument("--subnet", metavar="CIDR", help="the /16 of nodes and pods (default: 10.64.0.0/16 if free)")
     parser.add_argument("--api-port", type=int, metavar="PORT", help="port of the API server (default: 6443 if free)")
     parser.add_argument(
@@ -209,6 +214,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         upstream=up_config.upstream(options),
         provider=getattr(options, "provider", None),
         layout=getattr(options, "layout", None),
+        kubernetes_version=getattr(options, "kubernetes_version", None),
         subnet=getattr(options, "subnet", None),
     )
 

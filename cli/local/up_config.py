@@ -30,7 +30,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     if options.config is not None:
         from minik8s.cluster.operations.launcher import ClusterConfigFile
 
-        configured = ClusterConfigFile(options.config, upstream(options))
+        configured = ClusterConfigFile(options.config, upstream(options), getattr(options, "kubernetes_version", None))
         if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]

@@ -37,6 +37,7 @@ class ClusterFlags(Protocol):
     timeout: float | None
     wait: bool
     upstream: list[str]
+    kubernetes_version: str | None
     listen: list[str]
     boot: bool
 

@@ -37,6 +37,7 @@ LOCAL = (
     ),
     Command("with", "local.temporary:main", "Run a command against a temporary cluster", flags=None),
     Command("envtest", "envtest.assets:main", "Write a KUBEBUILDER_ASSETS directory for Go test suites", flags=None),
+    Command("kind", "_kind.main:main", "Run a command line of kind, or install a kind that does", flags=None),
     Command("operator", "", "Test an operator that is written in any language"),
     Command(
         "operator check",

@@ -37,10 +37,10 @@ class LoopbackRegistryImages:
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         reference = _parse(image)
+        if reference is not None and reference.registry in self._registries:
+            return await asyncio.to_thread(self._pull, image, auth)
         if reference is None or not reference.local:
             return await self._images.pull_image(image, auth)
-        if reference.registry in self._registries:
-            return await asyncio.to_thread(self._pull, image, auth)
         try:
             return await self._images.pull_image(image, auth)
         except RuntimeServiceError as error:

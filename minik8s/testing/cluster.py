@@ -67,10 +67,10 @@ class Certificate(NamedTuple):
 class Cluster:
     """A temporary cluster that starts on construction and is removed by ``close``.
 
-    ``nodes``, ``runtime``, ``etcd``, ``apiservers``, ``layout`` and ``config`` are as for ``mk8s up``. With
-    ``context``, it instead connects to that context of your kubeconfig and starts or removes nothing. The
-    ``namespace`` attribute is the default namespace. ``faults`` starts it for fault injection. All methods block, and
-    any thread may call them.
+    ``nodes``, ``runtime``, ``etcd``, ``apiservers``, ``layout``, ``kubernetes_version`` and ``config`` are as for
+    ``mk8s up``. With ``context``, it instead connects to that context of your kubeconfig and starts or removes
+    nothing. The ``namespace`` attribute is the default namespace. ``faults`` starts it for fault injection. All
+    methods block, and any thread may call them.
 
     On macOS the default node is a hollow one. With ``provider="compose"`` its pods are real, in Docker.
     """
@@ -376,14 +376,16 @@ class Cluster:
 
 def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]:
     """Start a temporary cluster. Return it and the manifests that its configuration file lists."""
+    # Another version may need a download, and the nodes will not have it.
+    progress = Progress(sys.stderr, quiet=options.kubernetes_version is None)
     if not config:
         names_no_nodes = options.nodes is None and options.hollow_nodes is None and "hollow" not in options.settings
         if names_no_nodes and not system.LINUX and options.provider != "compose":
             options.hollow_nodes = 1
-        return temporary.start(options, Progress(quiet=True)), []
+        return temporary.start(options, progress), []
     from minik8s.cluster.operations.launcher import ClusterConfigFile
 
-    configured = ClusterConfigFile(config)
+    configured = ClusterConfigFile(config, options.upstream, options.kubernetes_version)
     for note in configured._notes:
         print(f"Warning: {config}: {note}", file=sys.stderr)
-    return temporary.start(options, Progress(quiet=True), configured.up), configured.manifests
+    return temporary.start(options, progress, configured.up), configured.manifests

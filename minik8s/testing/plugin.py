@@ -15,10 +15,21 @@ if TYPE_CHECKING:
     from minik8s.testing.faultrun import FaultRun
 
 #: The keyword arguments of ``@pytest.mark.cluster``.
-_MARKER_ARGUMENTS = ("nodes", "runtime", "etcd", "apiservers", "config", "hollow_nodes", "faults", "layout", "provider")
+_MARKER_ARGUMENTS = (
+    "nodes",
+    "runtime",
+    "etcd",
+    "apiservers",
+    "config",
+    "hollow_nodes",
+    "faults",
+    "layout",
+    "provider",
+    "kubernetes_version",
+)
 _MARKER = (
     "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False, layout=None, "
-    "provider=None): the configuration of this test's cluster fixture"
+    "provider=None, kubernetes_version=None): the configuration of this test's cluster fixture"
 )
 
 #: The kubeconfig of the cluster that the ``cluster`` fixture currently provides.
@@ -43,6 +54,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="what runs the clusters' components; compose gives a Mac real pods",
     )
     group.addoption(
+        "--mk8s-kubernetes-version",
+        metavar="VERSION",
+        help="test on upstream's control plane of this version, with minik8s's nodes",
+    )
+    group.addoption(
         "--mk8s-faults",
         nargs="?",
         metavar="SEED",
@@ -65,8 +81,13 @@ def pytest_load_initial_conftests(args: list[str]) -> None:
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:
-    """Show the seed of the faults at the start of a run."""
-    return [] if (seed := _seed(config)) is None else [f"minik8s: injecting faults with --mk8s-faults={seed}"]
+    """Show the seed of the faults, and the versions if one was chosen, at the start of a run."""
+    lines = [] if (seed := _seed(config)) is None else [f"minik8s: injecting faults with --mk8s-faults={seed}"]
+    if version := config.getoption("--mk8s-kubernetes-version"):
+        from minik8s.apimachinery.release import VERSION
+
+        lines.append(f"minik8s: the control plane is upstream's {version}; minik8s's nodes are {VERSION}")
+    return lines
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
@@ -96,6 +117,8 @@ def _seed(config: pytest.Config) -> int | None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _MARKER)
+    if config.getoption("--mk8s-kubernetes-version") and config.getoption("--mk8s-context"):
+        raise pytest.UsageError("--mk8s-kubernetes-version cannot change the version of the cluster of --mk8s-context")
     if _seed(config) is not None and config.getoption("--mk8s-context"):
         raise pytest.UsageError(
             "--mk8s-faults needs a cluster that the tests start, so it cannot go with --mk8s-context"
@@ -136,6 +159,8 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
     def get(shape: dict[str, Any]) -> Cluster:
         if provider := request.config.getoption("--mk8s-provider"):
             shape = {"provider": provider, **shape}
+        if (version := request.config.getoption("--mk8s-kubernetes-version")) is not None:
+            shape = {"kubernetes_version": version, **shape}
         if context:
             shape = {"context": context}
         elif _seed(request.config) is not None:

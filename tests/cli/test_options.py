@@ -83,7 +83,9 @@ def test_global_options_declare_exactly_the_global_flags():
     assert declared_flags(shared.GlobalOptions) == table_flags(CONNECTION)
 
 
-@pytest.mark.parametrize("name", [c.name for c in COMMANDS.values() if c.flags is None and c.name != "test"])
+@pytest.mark.parametrize(
+    "name", [c.name for c in COMMANDS.values() if c.flags is None and c.name not in ("test", "kind")]
+)
 def test_argparse_protocol_declares_exactly_the_parsers_arguments(name, monkeypatch):
     parsed = set()
 

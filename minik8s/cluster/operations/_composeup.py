@@ -94,7 +94,9 @@ def create(options: UpOptions, home: Home) -> ComposeProvider:
     sizes = (options.nodes or 1, options.etcd or 1, options.apiservers or 1)
     inventory.record(home)
     inventory.record_location(home)
-    Spec(home.name, *sizes, "docker", endpoint, bridged=False, settings={"compose": variables}).save(home)
+    Spec(
+        home.name, *sizes, "docker", endpoint, bridged=False, settings={**options.settings, "compose": variables}
+    ).save(home)
     return ComposeProvider(home, str(project.directory))
 
 
@@ -143,8 +145,10 @@ def _check(options: UpOptions) -> None:
         f"--runtime {options.runtime}: its nodes use Docker": options.runtime not in (None, "docker"),
         "--subnet: set MK8S_SUBNET_PREFIX": options.subnet,
         "--layout or --upstream": options.layout or options.upstream,
+        "--kubernetes-version: use --provider supervisor, on Linux": options.kubernetes_version is not None,
         "hollow nodes": options.hollow_nodes is not None or "hollow" in options.settings,
-        "--config, --listen or --faults: change docker-compose.yml in a clone instead": options.settings,
+        "--config, --listen or --faults: change docker-compose.yml in a clone instead": set(options.settings)
+        - {"kind"},
     }
     for feature, is_requested in unsupported.items():
         if is_requested:

@@ -14,6 +14,7 @@ class UpOptions:
     - ``parent`` is the home of a temporary cluster (:mod:`operations.temporary`), which avoids the standard ports.
     - ``adopt_running`` adopts running processes of another version, even if their flags differ.
     - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
+    - ``kubernetes_version`` adds the control plane of that upstream release to ``upstream``.
     - ``layout`` is ``kubeadm`` for nodes with their own files and a control plane in static pods.
     - ``provider`` is ``supervisor`` or ``compose``.
     - ``timeout`` is in seconds; None waits as long as there is progress.
@@ -35,3 +36,4 @@ class UpOptions:
     layout: str | None = None
     subnet: str | None = None
     provider: str | None = None
+    kubernetes_version: str | None = None

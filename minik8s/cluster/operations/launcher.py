@@ -9,7 +9,9 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations import flags, images
 from minik8s.cluster.operations.up import Result, UpOptions, up
+from minik8s.cluster.planning._upstream.selection import CONTROL_PLANE
 from minik8s.cluster.planning.config import loader, nodes, settings
+from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
@@ -24,11 +26,20 @@ _MAX_API_SERVERS = 9
 class ClusterConfigFile:
     """A validated configuration file, ready to start. The constructor raises ClusterError listing all errors."""
 
-    def __init__(self, file: str, upstream: dict[str, str] | None = None) -> None:
-        """``upstream`` is the value of ``--upstream``, which takes precedence over the file."""
-        path = Path(file).absolute()
-        self._folder = path.parent
-        self._config, self._notes = loader.read(Path(file))
+    def __init__(
+        self, file: str, upstream: dict[str, str] | None = None, kubernetes_version: str | None = None
+    ) -> None:
+        """``upstream`` and ``kubernetes_version`` are the values of those flags, which override the file."""
+        self._prepare(file, *loader.read(Path(file)), upstream or {}, kubernetes_version)
+
+    def _prepare(
+        self, file: str, config: Cluster, notes: list[str], upstream: dict[str, str], version: str | None
+    ) -> None:
+        self._folder = Path(file).absolute().parent
+        self._config = config
+        self._notes = notes
+        if version:
+            upstream = dict.fromkeys(CONTROL_PLANE, version) | upstream
         flags.check(self._config, self._notes, upstream)
         files = [("images", image) for image in self._config.images if images.can_only_be_a_file(image)]
         files += [("manifests", manifest) for manifest in self._config.manifests if "://" not in manifest]

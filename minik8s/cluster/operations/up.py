@@ -86,6 +86,10 @@ def up(options: UpOptions, progress: Progress) -> Result:
             from minik8s.cluster.operations import _composeup
 
             return Result(home, *_composeup.up(options, home, progress))
+        if options.kubernetes_version is not None:
+            from minik8s.cluster.operations import releases
+
+            releases._select_control_plane(options, progress)
         if _needs_user_namespace(options, stored):
             return _up_rootless(options, home, stored, progress)
         return _up(options, home, stored, progress, network.netns_error())

@@ -175,6 +175,9 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
     for member in spec.members:
         port = spec.port(f"{member}/client")
         forwards.append(f"tcp:127.0.0.1:{port}:127.0.0.1:{port}")
+    # Upstream's API server takes no socket from the supervisor.
+    relayed = [process.name for process in plan.processes if process.program and process.name in spec.api_names]
+    forwards += [f"tcp:{address}:{port}:127.0.0.1:{port}" for port in map(spec.api_port_of, relayed)]
     flags = flags_of(secure_port=health, network=_HOST_PATH, way_out=EGRESS_PORT)
     if spec.nodes:
         plan.identities.append(Identity("published", "system:kube-proxy", "proxy", spec.api_url()))
@@ -184,12 +187,12 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
         if process.name == "published":  # keep the configured port mappings
             publish_flag = next(flag for flag in process.flags if flag.startswith("--publish="))
             forwards.insert(0, publish_flag.removeprefix("--publish="))
-        serves_api = process.name in (*spec.api_names, LOAD_BALANCER)
+        serves_api = process.name in (*spec.api_names, LOAD_BALANCER) and process.name not in relayed
         listens = f"{address}:{spec.api_port_of(process.name)}" if serves_api else ""
         plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)
     flags += flags_of(publish=",".join(filter(None, forwards)))
     readyz = f"http://127.0.0.1:{health}/readyz"
     plan.processes = [process for process in plan.processes if process.name != "published"]
     # The API server reaches an external etcd through this process, so it cannot wait for the API server.
-    tier = API if "store-elsewhere" in spec.settings else REST
+    tier = API if relayed or "store-elsewhere" in spec.settings else REST
     plan.processes.append(Process("published", "minik8s.proxy.published", flags, tier, readyz))

@@ -96,6 +96,7 @@ Settings = TypedDict(
         "hollow": dict[str, str],  # the hollow kubelet's flags, by name; "nodes" is the total of all its processes
         "upstream": dict[str, str],  # component or process name -> the upstream binary that runs in its place
         "layout": str,  # kubeadm: nodes have their own files, and the store and the control plane run in pods
+        "kind": dict[str, str],  # mk8s kind created the cluster: its name there, and its directory then
         "compose": dict[str, str],  # Compose runs the cluster, with these variables
         "joined": JoinedSettings,  # present on a host that joined
     },

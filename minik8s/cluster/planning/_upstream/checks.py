@@ -56,7 +56,7 @@ def _message(name: str, program: str, problem: str) -> str:
 
 def _file_problem(program: str) -> str:
     if not os.path.exists(program):
-        return "there is no such file; conda-forge's package kubernetes-server has all five binaries"
+        return "there is no such file; --kubernetes-version downloads a control plane"
     if os.path.isdir(program):
         return "it is a directory; name the binary in it"
     return "" if os.access(program, os.X_OK) else "it is not executable"
@@ -66,8 +66,6 @@ def _cluster_problem(spec: Spec, home: Home, name: str) -> str:
     component, _, node = name.partition("-")
     if component == "apiserver" and spec.settings.get("fault-injection"):
         return "fault injection is a part of minik8s's API server"
-    if component == "apiserver" and spec.rootless:
-        return "it needs root, or a cluster whose nodes share this machine's network"
     if component not in ("kubelet", "proxy"):
         return ""
     if spec.rootless or not spec.bridged:

@@ -59,6 +59,7 @@ def _replacements(ours: Process, program: str, spec: Spec, home: Home) -> list[P
     configured = spec.settings.get("flags", {})
     upstream = _with_defaults(upstream, (*configured.get("upstream", ()), *configured.get(f"upstream-{component}", ())))
     if component == "apiserver":
+        upstream = _without_uid_header(upstream)
         return [_with_defaults(upstream, _api_server_flags(spec) + _external_ip_flags(upstream))]
     if component == "scheduler":
         return [_with_healthz(_with_defaults(upstream, _delegated_auth_flags(ours, home)))]
@@ -86,6 +87,13 @@ def _without(flags: tuple[str, ...], *names: str) -> tuple[str, ...]:
 
 def _with_defaults(process: Process, defaults: tuple[str, ...]) -> Process:
     return replace(process, flags=(*defaults, *process.flags))
+
+
+def _without_uid_header(process: Process) -> Process:
+    """Drop the plan's flag, which releases before 1.33 refuse and kubeadm does not set. The user's own stays."""
+    flags = list(process.flags)
+    flags.remove("--requestheader-uid-headers=X-Remote-Uid")
+    return replace(process, flags=tuple(flags))
 
 
 def _with_healthz(process: Process) -> Process:

@@ -19,6 +19,7 @@ BINARIES = {
     "kubelet": "kubelet",
     "proxy": "kube-proxy",
 }
+CONTROL_PLANE = ("apiserver", "scheduler", "controllers")
 
 
 def locate(path: str, folder: Path) -> str:

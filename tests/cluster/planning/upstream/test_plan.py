@@ -137,3 +137,19 @@ def test_upstreams_api_server_refuses_external_ips_unless_the_plugin_is_disabled
     disabled = {"apiserver": ["--disable-admission-plugins=DenyServiceExternalIPs"]}
     assert refusal in processes(ALL)["apiserver-0"].flags
     assert refusal not in processes(ALL, flags=disabled)["apiserver-0"].flags
+
+
+def test_the_uid_header_that_old_releases_refuse_is_set_only_by_the_user():
+    flag = "--requestheader-uid-headers=X-Remote-Uid"
+    assert flag not in processes(ALL)["apiserver-0"].flags
+    assert flag in processes(ALL, flags={"apiserver": [flag]})["apiserver-0"].flags
+
+
+def test_without_root_the_port_of_upstreams_api_server_is_relayed():
+    spec = spec_of({"apiserver": "/k/binary"})
+    spec.rootless = True
+    spec.ports = spec.preferred_ports()
+    planned = {process.name: process for process in full_plan(spec, HOME).processes}
+    assert not planned["apiserver-0"].listens
+    assert "tcp:127.0.0.1:6443:127.0.0.1:6443" in flags(planned["published"])["publish"].split(",")
+    assert planned["published"].tier == planned["apiserver-0"].tier

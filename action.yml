@@ -1,0 +1,34 @@
+name: minik8s cluster
+description: Start a minik8s cluster from the inputs of helm/kind-action, and put its kind command on the PATH
+inputs:
+  cluster_name: {description: The cluster's name, default: chart-testing}
+  config: {description: A kind configuration file, default: ""}
+  kubeconfig: {description: The kubeconfig file to write, default: ""}
+  node_image: {description: Run upstream's control plane of the version in this image's tag, default: ""}
+  kubectl_version: {description: Download this kubectl instead of using the runner's, default: ""}
+  install_only: {description: Create no cluster, default: "false"}
+  registry: {description: Run a registry in Docker from which the nodes can pull, default: "false"}
+  registry_image: {description: The registry's image, default: "registry:2"}
+  registry_name: {description: The registry's host name, default: kind-registry}
+  registry_port: {description: The registry's port, default: "5000"}
+  registry_enable_delete: {description: Let clients delete from the registry, default: "false"}
+  version: {description: No effect; there is one kind command, default: ""}
+  wait: {description: No effect; the action always waits until the nodes are Ready, default: ""}
+  verbosity: {description: No effect, default: ""}
+  cloud_provider: {description: No effect; LoadBalancer Services always get addresses, default: ""}
+  ignore_failed_clean: {description: No effect; a composite action has no clean-up step, default: ""}
+outputs:
+  LOCAL_REGISTRY:
+    description: The registry's host and port
+    value: ${{ steps.cluster.outputs.LOCAL_REGISTRY }}
+runs:
+  using: composite
+  steps:
+    - id: cluster
+      shell: bash
+      env:
+        INPUTS: ${{ toJSON(inputs) }}
+      # Ubuntu 22.04's Python is too old, but its tool cache has later ones.
+      run: |
+        for python in "$RUNNER_TOOL_CACHE"/Python/3.1[1-4].*/*/bin; do PATH=$PATH:$python; done
+        "$GITHUB_ACTION_PATH/mk8s" kind action

@@ -1,0 +1,174 @@
+"""kind's commands. Each returns its lines for standard output; what it prints goes to standard error."""
+
+import os
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from minik8s.cli._kind import contexts
+from minik8s.cli.util.flags import Options
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import images, releases
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state.home import Home, clusters, root
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.formats import yamlwriter
+from minik8s.componentbase.host import statefile
+
+#: The release of kind whose command line this is.
+KIND_VERSION = "0.31.0"
+MK8S = (sys.executable, "-P", "-m", "minik8s.cli")
+_HEADER = b"#!/bin/sh\n# This is minik8s. Written by mk8s kind install.\n"
+
+
+def create_cluster(options: Options, registry: str = "") -> list[str]:
+    from minik8s.cluster.operations.kind import KindCluster  # only this command needs pydantic
+
+    cluster = KindCluster(options.config, _name(options, default=""), options.image)
+    if cluster.manifests:
+        raise ClusterError("manifests is no field of kind's: apply them with kubectl, or use mk8s up --config")
+    contexts.check_free(cluster.name, options.kubeconfig)
+    print(f'Creating cluster "{cluster.name}" with minik8s ...')
+    home = cluster.create(Progress(), provider=options.provider, registry=registry, retain=options.retain)
+    contexts.export(cluster.name, home, options.kubeconfig)
+    return []
+
+
+def delete_cluster(options: Options) -> list[str]:
+    _delete(_name(options), options.kubeconfig)
+    return []
+
+
+def delete_clusters(options: Options) -> list[str]:
+    if not options.all and not options.words:
+        raise ClusterError("no cluster names provided")
+    for name in _clusters() if options.all else options.words:
+        _delete(name, options.kubeconfig)
+    return []
+
+
+def _delete(name: str, kubeconfig: str) -> None:
+    from minik8s.cluster.operations.down import down
+
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # do not leave the cluster half removed
+    print(f'Deleting cluster "{name}" ...')
+    if home := _clusters().get(name):
+        down(home.name, Progress(), purge=True)
+    else:
+        print("minik8s's kind has no such cluster: nothing to delete")
+    contexts.remove(name, kubeconfig)
+
+
+def get_clusters(_: Options) -> list[str]:
+    names = sorted(_clusters())
+    if not names:
+        print("No kind clusters found.")
+    return names
+
+
+def get_nodes(options: Options) -> list[str]:
+    homes = [home for name, home in _clusters().items() if options.all_clusters or name == _name(options)]
+    if not homes:
+        scope = "for any cluster" if options.all_clusters else f'found for cluster "{_name(options)}"'
+        print(f"No kind nodes {scope}.")
+    return [node for home in homes for node in provider_of(home).spec.node_names]
+
+
+def get_kubeconfig(options: Options) -> list[str]:
+    return [yamlwriter.dump(contexts.render(_name(options), _home(options), internal=options.internal))]
+
+
+def export_kubeconfig(options: Options) -> list[str]:
+    contexts.export(_name(options), _home(options), options.kubeconfig, internal=options.internal)
+    return []
+
+
+def load_images(options: Options) -> list[str]:
+    home = _home_with_nodes(options)
+    for image in dict.fromkeys(options.words):
+        # A project often has a directory with its image's name, which is not to be read as an OCI layout.
+        if images.load(home, f"{image}:latest" if os.path.exists(image) else image):
+            raise ClusterError(f"{image} was not loaded")
+    return []
+
+
+def load_archives(options: Options) -> list[str]:
+    home = _home_with_nodes(options)
+    for path in options.words:
+        with open(path, "rb") as archive:  # it may be a pipe that only this process has
+            if images.run(home, "load", "--", "/dev/stdin", stdin=archive.fileno()):
+                raise ClusterError(f"{path} was not loaded")
+    return []
+
+
+def export_logs(options: Options) -> list[str]:
+    provider = provider_of(_home(options))
+    directory = options.words[0] if options.words else tempfile.mkdtemp()
+    os.makedirs(directory, exist_ok=True)
+    Path(directory, "kind-version.txt").write_text(f"{_long_version()}\n")
+    for component in provider.logged():
+        with open(Path(directory, f"{component}.log"), "wb") as file:
+            file.writelines(provider.log(component))
+    dump = [*MK8S, "cluster-info", "dump", "--all-namespaces", f"--output-directory={directory}/cluster"]
+    dump.append(f"--kubeconfig={provider.kubeconfig}")
+    if not provider.is_running() or subprocess.run(dump, check=False).returncode:
+        print("The logs of pods are missing: they need the API server.")
+    print(f'Exporting logs for cluster "{_name(options)}" to:')
+    return [directory]
+
+
+def version(options: Options) -> list[str]:
+    return [KIND_VERSION if options.quiet else _long_version()]
+
+
+def _long_version() -> str:
+    from minik8s.cli.cmd.version import client_version
+
+    return f"kind v{KIND_VERSION} minik8s-{client_version().removeprefix('v')} {releases.target()}"
+
+
+def install(options: Options) -> list[str]:
+    directory = Path(options.words[0] if options.words else root() / ".kind").absolute()
+    program = directory / "kind"
+    is_ours = program.is_file() and program.read_bytes().startswith(_HEADER)
+    if os.path.lexists(program) and not is_ours:
+        raise ClusterError(f"{program} is not minik8s's, and stays: choose another directory")
+    directory.mkdir(parents=True, exist_ok=True)
+    statefile.write(program, _HEADER + os.fsencode(f'exec {shlex.join(MK8S)} kind "$@"\n'), mode=0o755)
+    return [str(directory)]
+
+
+def _name(options: Options, default: str = "kind") -> str:
+    return str(options.name or os.environ.get("KIND_CLUSTER_NAME") or default)
+
+
+def _clusters() -> dict[str, Home]:
+    """Return the clusters that this command created, by name. A copy in another directory is not among them."""
+    homes = {}
+    for home in clusters():
+        try:
+            created = Spec.load(home).settings.get("kind")
+        except ClusterError as error:
+            print(f"WARNING: {error}")
+            continue
+        if created and created["directory"] == home.name:
+            homes[created["name"]] = home
+    return homes
+
+
+def _home(options: Options) -> Home:
+    if home := _clusters().get(_name(options)):
+        return home
+    raise ClusterError(f'no nodes found for cluster "{_name(options)}"; see: kind get clusters')
+
+
+def _home_with_nodes(options: Options) -> Home:
+    home = _home(options)
+    for node in filter(None, options.nodes):
+        if node not in provider_of(home).spec.node_names:
+            raise ClusterError(f'unknown node: "{node}"')
+    return home

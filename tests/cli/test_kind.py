@@ -1,0 +1,176 @@
+"""``mk8s kind`` and the GitHub action, as scripts that were written for kind use them."""
+
+import io
+import json
+import os
+import signal
+import subprocess
+import tarfile
+from hashlib import sha256
+from pathlib import Path
+
+import pytest
+import yaml
+
+from minik8s.cli._kind import action, commands
+from minik8s.cli._kind.main import main
+from minik8s.cluster.operations import launcher
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from tests.conftest import REPOSITORY
+from tests.waiting import stretched
+
+ACTION = yaml.safe_load((REPOSITORY / "action.yml").read_text())
+INPUTS = {name: field["default"] for name, field in ACTION["inputs"].items()}
+REAL_KIND = {
+    "clusters": [{"name": "kind-kind", "cluster": {"server": "https://127.0.0.1:1"}}],
+    "users": [{"name": "kind-kind", "user": {"token": "theirs"}}],
+    "contexts": [{"name": "kind-kind", "context": {"cluster": "kind-kind", "user": "kind-kind"}}],
+}
+
+
+@pytest.fixture(autouse=True)
+def workspace(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("KIND_CLUSTER_NAME", raising=False)
+    for variable in ("MK8S_HOME", "KUBECONFIG", "GITHUB_PATH", "GITHUB_OUTPUT"):
+        monkeypatch.setenv(variable, str(tmp_path / variable))
+
+
+@pytest.fixture
+def kind(capfd):
+    """Run a command line in this process, and return its exit code, output and log."""
+    handler = signal.getsignal(signal.SIGTERM)
+    yield lambda line: (main(line.split()), *capfd.readouterr())
+    signal.signal(signal.SIGTERM, handler)
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "output", "log"),
+    [
+        ("get clusters", 0, "", "No kind clusters found."),
+        ("-v 3 -n x get nodes", 0, "", 'No kind nodes found for cluster "x".'),
+        ("delete cluster --name=x", 0, "", 'Deleting cluster "x" ...'),
+        ("version -q", 0, "0.31.0\n", ""),
+        ("--version", 0, "kind version 0.31.0\n", "minik8s"),
+        ("delete clusters", 1, "", "no cluster names provided"),
+        ("get kubeconfig", 1, "", 'no nodes found for cluster "kind"'),
+        ("get clusters --name x", 1, "", "ERROR: unknown flag: --name"),
+        ("delete cluster x", 1, "", "takes no arguments"),
+        ("load docker-image", 1, "", "takes IMAGE..."),
+        ("build node-image", 1, "", "unknown command"),
+        ("create cluster --name ../x", 1, "", "not a valid cluster name"),
+        ("create cluster --image kindest/node@sha256:12", 1, "", "is no version"),
+        ("create cluster --image kindest/node:v1.31.4 --provider compose", 1, "", "leave out image"),
+        ("create cluster --kubeconfig .", 1, "", "not a regular file"),
+    ],
+)
+def test_exit_codes_and_streams(kind, line, code, output, log):
+    result = kind(line)
+    assert result[:2] == (code, output)
+    assert log in result[2]
+
+
+def test_other_clusters_contexts_and_programs_are_left_alone(kind):
+    Path("KUBECONFIG").write_text(json.dumps(REAL_KIND))
+    Path("kind").write_text("the real one")
+    home = Home("mine")
+    home.create()
+    Spec("mine").save(home)
+    assert "belongs to another cluster" in kind("create cluster")[2]
+    assert "already exist" in kind("create cluster -n mine")[2]
+    assert kind("delete clusters kind mine")[0] == kind("delete clusters -A")[0] == 0
+    assert kind("install .")[0] == 1
+    assert home.exists()
+    assert Path("KUBECONFIG").read_text() == json.dumps(REAL_KIND)
+    assert Path("kind").read_text() == "the real one"
+
+
+@pytest.mark.parametrize(
+    ("flags", "variable", "name", "version"),
+    [
+        ("", "", "file", "v1.30.2"),
+        ("", "a-name-that-only-kind-allows.1", "a-name-that-only-kind-allows.1", "v1.30.2"),
+        ("-n flag --image mirror:5000/node:v1.31.4", "variable", "flag", "v1.31.4"),
+    ],
+)
+def test_flags_override_the_environment_and_the_file(kind, monkeypatch, flags, variable, name, version):
+    requests = []
+
+    def record(options, _):
+        requests.append(options)
+        raise OSError("not started")
+
+    monkeypatch.setattr(launcher, "up", record)
+    monkeypatch.setenv("KIND_CLUSTER_NAME", variable)
+    Path("c.yaml").write_text("name: file\nnodes: [{image: 'kindest/node:v1.30.2@sha256:12'}, {role: worker}]")
+    kind(f"create cluster --provider supervisor --config c.yaml {flags}")
+    [options] = requests
+    assert options.settings["names"] == [f"{name}-control-plane", f"{name}-worker"]
+    assert options.kubernetes_version == version
+
+
+def test_action_prepares_a_stock_runner_and_its_registry(tmp_path, monkeypatch):
+    ran = []
+    Path("kernel").mkdir()
+    Path("kernel/apparmor_restrict_unprivileged_userns").write_text("1\n")
+    with monkeypatch.context() as patch:
+        patch.setenv("PATH", str(tmp_path))
+        patch.setenv("HOME", str(tmp_path))
+        patch.setattr(os, "geteuid", lambda: 1001)
+        patch.setattr(action, "PROC_SYS", tmp_path)
+        patch.setattr(action, "_run", lambda *command, stdin="": ran.append(" ".join(command)))
+        action.prepare_machine()
+        action.start_registry(INPUTS)
+    assert ran[1].endswith(" uidmap iptables")
+    assert ran[2] == "sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
+    assert "--publish=127.0.0.1:5000:5000" in ran[3]
+    assert Path("GITHUB_OUTPUT").read_text() == "LOCAL_REGISTRY=kind-registry:5000\n"
+
+
+def write_image(path):
+    """Write the image ``shop:1``, with one empty layer, as ``docker save`` does."""
+    layer = bytes(1024)
+    config = {"os": "linux", "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha256(layer).hexdigest()}"]}}
+    manifest = [{"Config": "config.json", "RepoTags": ["shop:1"], "Layers": ["layer.tar"]}]
+    files = {"config.json": json.dumps(config).encode(), "manifest.json": json.dumps(manifest).encode()}
+    with tarfile.open(path, "w") as archive:
+        for name, content in {**files, "layer.tar": layer}.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(content)
+            archive.addfile(member, io.BytesIO(content))
+
+
+def run(*command):
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=stretched(240)).stdout
+
+
+@pytest.mark.long
+@pytest.mark.cluster
+@pytest.mark.root
+@pytest.mark.binary("kubectl")
+@pytest.mark.binary("iptables")
+@pytest.mark.binary("newuidmap")
+def test_a_workflow_from_the_action_to_delete(monkeypatch):
+    Path("KUBECONFIG").write_text(json.dumps(REAL_KIND))
+    monkeypatch.setenv("INPUTS", json.dumps(INPUTS))
+    monkeypatch.setenv("KIND_CLUSTER_NAME", "chart-testing")
+    try:
+        run(*commands.MK8S, "kind", "action")
+        kind = Path(Path("GITHUB_PATH").read_text().strip(), "kind")
+        assert run(kind, "get", "clusters") == "chart-testing\n"
+        assert run(kind, "get", "nodes") == "chart-testing-control-plane\n"
+        assert run("kubectl", "--cache-dir=cache", "get", "nodes", "-oname") == "node/chart-testing-control-plane\n"
+        run("kubectl", "config", "set-context", "kind-chart-testing", "--namespace=shop")  # rewrites the file
+        assert yaml.safe_load(run(kind, "get", "kubeconfig"))["current-context"] == "kind-chart-testing"
+        write_image("shop.tar")
+        assert run(kind, "load", "image-archive", "shop.tar") == ""
+        assert "shop" in run(*commands.MK8S, "image", "ls")
+        assert run(kind, "export", "logs", "logs") == "logs\n"
+        assert Path("logs/kubelet-chart-testing-control-plane.log").exists()
+        assert Path("logs/cluster/nodes.json").exists()
+    finally:
+        run(*commands.MK8S, "kind", "delete", "cluster")
+    assert not Home("chart-testing").exists()
+    remaining = yaml.safe_load(Path("KUBECONFIG").read_text())
+    assert {section: remaining[section] for section in REAL_KIND} == REAL_KIND
