@@ -9,6 +9,8 @@ RUN for tool in ip iptables conntrack mount; do command -v "$tool" >/dev/null ||
         apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2 iptables conntrack mount \
         && rm -rf /var/lib/apt/lists/*; \
     fi
+# The official image has no bytecode of the standard library, which every container would compile at its start.
+RUN python3 -m compileall -q -j0 -x '/(tests?|site-packages)/' "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 
 FROM system AS build
 # The dependencies are a layer of their own: a change of the code does not fetch them again.
