@@ -73,12 +73,14 @@ def composed(tmp_path_factory: pytest.TempPathFactory, busybox_image: str) -> It
 
 
 @pytest.fixture(autouse=True)
-def beside_the_engine(composed: Composed) -> Iterator[None]:
+def beside_the_engine(composed: Composed, request: pytest.FixtureRequest) -> Iterator[None]:
     """Run each test in the engine's network namespace, where the ports are published."""
+    failures = request.session.testsfailed
     with entered(composed.engine.network):
         yield
-    print(composed.compose("logs", "--no-color", "--tail", "10", check=False))  # shown only if the test failed
-    print(*(composed.engine.folder / "log").read_text().splitlines()[-150:], sep="\n")
+    if request.session.testsfailed > failures:
+        print(composed.compose("logs", "--no-color", "--tail", "10", check=False))
+        print(*(composed.engine.folder / "log").read_text().splitlines()[-150:], sep="\n")
 
 
 def test_first_up_builds_the_image_without_trying_to_pull_it(composed: Composed) -> None:
@@ -122,6 +124,13 @@ def test_second_clone_of_the_manual_shares_no_address_or_port(composed: Composed
     ports = partial(re.findall, r"published: (\S+)")
     assert "10.98.0." not in second
     assert len({*ports(second)} - {*ports(composed.compose("config"))}) == len(ports(second)) == 4
+
+
+def test_an_edit_runs_without_a_rebuild(composed: Composed) -> None:
+    with (composed.folder / "scheduler/options.py").open("a") as source:
+        source.write("print('edited')\n")
+    scheduler = ("run", "--rm", "--no-deps", "-T", "scheduler-0", "python", "-m", "minik8s.scheduler", "--help")
+    assert composed.compose("-f", "docker-compose.yml", "-f", "source.yml", *scheduler).startswith("edited\n")
 
 
 def test_no_component_can_read_the_keys_of_another(composed: Composed) -> None:
