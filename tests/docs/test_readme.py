@@ -1,0 +1,56 @@
+"""The README's ``./mk8s`` commands run in their order on one cluster, and print what it shows.
+
+Its Compose commands run in ``e2e/test_compose.py``, its pytest example in ``macos/test_commands.py``, an installation
+with pip in ``test_packaging.py``, and ``./mk8s test`` in ``test_check.py``.
+"""
+
+import contextlib
+import doctest
+import re
+
+import pytest
+
+from minik8s.checkout import ROOT
+from tests.e2e.terminal import SourceCopy
+from tests.waiting import stretched
+
+README = (ROOT / "README.md").read_text()
+FIRST, *OTHERS = re.findall(r"(?m)^\./mk8s (?!test)[^#\n]*", README)
+#: What each command prints, by its name.
+PRINTS = {
+    "trace": "Schedule spread-",
+    "kill": "scheduler",
+    "dev": "scheduling on",
+    "up": "export KUBECONFIG=",
+    "get": "hello-",
+    "why": "default",
+    "dashboard": "Press Ctrl-C",
+    "down": "its data are kept",
+}
+RUNS_UNTIL_INTERRUPTED = ("dev", "dashboard")
+
+
+def shown_output():
+    """Return the first command's output as a pattern. Times and the subnet vary, and a slow start adds lines."""
+    shown = re.search(r"(?s)```text\n(.*?)```", README)[1]
+    return "..." + re.sub(r" *\d+\.\d+ s |10\.64|\n", "...", shown)
+
+
+@pytest.mark.long
+@pytest.mark.cluster
+@pytest.mark.root
+def test_commands_succeed_and_print_what_is_shown(tmp_path):
+    with contextlib.closing(SourceCopy(tmp_path)) as source:
+        (source.root / "examples").symlink_to(ROOT / "examples")
+        source.environment["BROWSER"] = "true"
+        output = source.run(FIRST)
+        assert doctest.OutputChecker().check_output(shown_output(), output, doctest.ELLIPSIS), output
+        for command in OTHERS:
+            name = command.split()[1]
+            if name in RUNS_UNTIL_INTERRUPTED:
+                terminal = source.terminal(command)
+                terminal.expect(PRINTS[name])
+                terminal.process.terminate()
+                terminal.process.wait(stretched(120))
+            else:
+                assert PRINTS[name] in source.run(command)
