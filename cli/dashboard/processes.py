@@ -16,7 +16,7 @@ from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
 from minik8s.cluster.processes.health import HealthClient, memory
-from minik8s.cluster.providers.registry import compose_provider
+from minik8s.cluster.providers.registry import provider_of_remains
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
@@ -37,7 +37,7 @@ class LocalProcesses:
         """Return a row for each supervised process, or None if the cluster has no supervisor here, as in Compose."""
         await self._authorize()
         home = home_of(self._session.config)
-        if home is None or compose_provider(home):
+        if home is None or not provider_of_remains(home).is_beside_data:
             return None
         try:
             spec = Spec.load(home)

@@ -11,6 +11,7 @@ from minik8s.cli.local.lifecycle import parser_of
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import membership
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
@@ -65,7 +66,8 @@ def _remove(home: Home, options: NodeRemoveOptions) -> int:
     """Drain a node and remove it. An unreachable node of another machine is only deleted from the API."""
     from minik8s.cli.root import run
 
-    provider = membership.shrinkable(home)
+    provider = provider_of(home)
+    provider.require_resizable()
     node = options.node.removeprefix("node/")
     if asyncio.run(membership.is_unreachable_remote(home, node)):
         asyncio.run(membership.delete_node(home, node))

@@ -7,16 +7,18 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations import _composeup, _datadirs, _localize
-from minik8s.cluster.operations._options import UpOptions
+from minik8s.cluster.operations import _datadirs, _localize
+from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.planning._compose import MAX_NODES
+from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose import _toolbox
+from minik8s.cluster.providers import registry
+from minik8s.cluster.providers.compose import _provision, _toolbox
 from minik8s.cluster.providers.compose._provider import ComposeProvider
-from minik8s.cluster.providers.registry import compose_provider
+from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
-from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
+from minik8s.cluster.state.spec import Spec
 
 #: Set when the command was given in the admin container, which must outlive it.
 _KEEP_ADMIN = "MK8S_KEEP_ADMIN"
@@ -27,21 +29,23 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
     nodes = shape["nodes"]
     if not set(nodes) <= {f"node-{number + 1}" for number in range(MAX_NODES)}:
         raise ClusterError(f"{file} is damaged: no Compose cluster has the nodes {nodes}")
-    existing = compose_provider(home)
-    if existing is None and home.path.exists():
-        raise ClusterError(f"cluster {home.name} does not run under Compose, as the saved one did: use another --name")
     options = UpOptions(home.name, etcd=shape["etcd"], apiservers=shape["apiservers"])
-    provider = existing or _composeup.create(options, home)
+    existing = home.path.exists() or registry.clone_of(home)
+    if existing:
+        provider = registry.provider_of_remains(home)
+    else:
+        provider = registry.provider_for(home, _provision.desired_spec(options, home, None))
+    if not isinstance(provider, ComposeProvider):
+        raise ClusterError(f"cluster {home.name} does not run under Compose, as the saved one did: use another --name")
     project = provider.project
     try:
         if not existing:
-            _composeup.choose_ports(options, home, provider.spec)
-            provider.install(progress)
+            provider.provision(options, progress)
         if not project.containers():
             if not existing or nodes != ["node-1", "node-2"]:
                 provider.set_nodes(nodes)
             project.compose("create")
-            provider = ComposeProvider(home, str(project.directory))
+            provider = registry.provider_of(home)
         if missing := sorted(set(nodes) - set(provider.spec.node_names)):
             raise ClusterError(
                 f"the backup has {' and '.join(missing)}: run mk8s node add first, or use another --name"
@@ -52,7 +56,7 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
             raise ClusterError(f"cluster {home.name} was not restored")
     except BaseException:
         if not existing:
-            _composeup.discard(provider)
+            take_down(home, Progress(quiet=True), purge=True)
         raise
     finally:
         ports.release()
@@ -63,17 +67,14 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
 # -- beside the data --
 
 
-def is_beside_data() -> bool:
-    return TOOLBOX_VARIABLE in os.environ
-
-
 def has_data() -> bool:
     return (_toolbox.PKI / "ca.key").exists()
 
 
 def move_in(staged: Home, home: Home, progress: Progress) -> None:
     """Stop the project, and give its volumes the keys, files and objects of ``staged``. Keep the previous ones."""
-    provider = ComposeProvider(home, str(home.path))
+    (staged.path / origin.LOCATION).unlink()
+    provider = ComposeProvider(home, Spec.load(home))
     had_data = has_data()
     provider.stop([name for name in provider.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
     contents = _datadirs.read(staged, staged.etcd("etcd-0"))

@@ -16,8 +16,8 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
-from minik8s.cluster.providers.registry import compose_provider, host_provider, store_members
-from minik8s.cluster.state import disk
+from minik8s.cluster.providers.registry import provider_for, store_members
+from minik8s.cluster.state import disk, inventory
 from minik8s.cluster.state.failure import _NoSpaceError
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
@@ -58,16 +58,12 @@ class Contents:
     log_damage: str = ""
 
 
-def has_data(directory: Path) -> bool:
-    return (directory / "member" / "snap" / "db").exists() or any(directory.glob("member/wal/*.wal"))
-
-
 def are_in_place(home: Home, spec: Spec) -> bool:
     """Return whether every member has data of ours, without reading it."""
     directories = map(home.etcd, spec.members)
     if (home.path / _REFILL).exists():
         return False
-    return all(has_data(directory) and not is_in_etcd_format(directory) for directory in directories)
+    return all(inventory.has_store_data(directory) and not is_in_etcd_format(directory) for directory in directories)
 
 
 def is_in_etcd_format(directory: Path) -> bool:
@@ -86,8 +82,7 @@ def directory_of(home: Home, member: str) -> Path:
 
 def peer_urls(home: Home, spec: Spec) -> dict[str, str]:
     """Return the members' peer URLs, by the names that they have in the store."""
-    provider = compose_provider(home) or host_provider(home, spec)
-    return {member.name: member.peer_url for member in provider.members().values()}
+    return {member.name: member.peer_url for member in provider_for(home, spec).members().values()}
 
 
 def _directories(home: Home) -> dict[str, Path]:

@@ -5,7 +5,7 @@ from pathlib import Path
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ipv6
 from minik8s.cluster.operations import membership
-from minik8s.cluster.operations._options import UpOptions
+from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root

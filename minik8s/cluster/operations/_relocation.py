@@ -19,8 +19,6 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
-#: Holds the former path; it is empty if that is unknown.
-_PENDING = "relocating"
 _COPYING = ".copying"
 #: The records of running containers: their pids, network attachments and sockets.
 _RUNTIME_STATE = ("containerd", "nodes/*/native", "nodes/*/docker", "nodes/*/upstream")
@@ -34,7 +32,7 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
         if spec and not (home.path / origin.LOCATION).exists():
             _adopt_unrecorded(home, spec)
         if spec is None and any(home.path.glob("etcd/*")) and not home.processes_recorded():
-            begin(home)  # cluster.json was lost, so the subnet and the ports may change
+            inventory.begin_relocation(home)  # cluster.json was lost, so the subnet and the ports may change
         return
     is_copy = bool(origin.original(home.path))
     if is_copy and spec:
@@ -50,7 +48,7 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
     if spec:
         _detach(home, spec, former, progress, is_copy=is_copy)
         if "joined" not in spec.settings:
-            begin(home, former)
+            inventory.begin_relocation(home, former)
     inventory.record_location(home, durable=True)
 
 
@@ -101,41 +99,22 @@ def _finish_copy(home: Home) -> None:
         inventory.remove_tree(staging)
 
 
-def begin(home: Home, former: str = "") -> None:
-    """Record that the stored objects must be updated before the store starts again."""
-    if not is_pending(home):
-        statefile.write(home.path / _PENDING, os.fsencode(former))
-
-
-def is_pending(home: Home) -> bool:
-    return (home.path / _PENDING).exists()
-
-
-def original_spec(home: Home) -> Spec | None:
-    """Return the spec of the cluster that ``home`` was just copied from, whose subnet and ports it must not take."""
-    former = _former(home) if is_pending(home) else ""
-    try:
-        return Spec.load(Home.at(former)) if former else None
-    except (ClusterError, OSError):
-        return None
-
-
 def update_store(home: Home, spec: Spec, progress: Progress) -> None:
     """Bring the stopped store in line with the cluster's directory, subnet and peer ports."""
     has_only_local_members = store_members(home) and "store" not in spec.settings
     if has_only_local_members:
         _rewrite_store(home, spec, progress)
-    (home.path / _PENDING).unlink()
+    home.relocating.unlink()
     statefile.sync(home.path)
 
 
 def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
     from minik8s.cluster.operations import _datadirs, _localize, repair
 
-    if not any(_datadirs.has_data(member.directory) for member in store_members(home).values()):
+    if not any(inventory.has_store_data(member.directory) for member in store_members(home).values()):
         return
     contents = repair.newest_of_quorum(home, spec)
-    changes = _localize.changes(contents.values, spec, home, _former(home))
+    changes = _localize.changes(contents.values, spec, home, inventory.relocated_from(home))
     has_peers = len(contents.peers) > 1 or len(spec.members) > 1
     peers_changed = has_peers and contents.peers != sorted(_datadirs.peer_urls(home, spec).values())
     if changes or peers_changed:
@@ -143,16 +122,12 @@ def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
         progress.done(f"updated the store for this folder, subnet and ports; the previous one is kept in {aside}")
 
 
-def _former(home: Home) -> str:
-    return os.fsdecode((home.path / _PENDING).read_bytes())
-
-
 def _adopt_unrecorded(home: Home, spec: Spec) -> None:
     """Prepare a directory of an earlier version, which may have been copied or moved without a trace."""
     spec.name = home.name
     is_stopped = not home.processes_recorded()
     if is_stopped and "joined" not in spec.settings and any(home.path.glob("nodes/*/local-volumes/*")):
-        begin(home)  # the volumes' stored paths show whether it was moved
+        inventory.begin_relocation(home)  # the volumes' stored paths show whether it was moved
 
 
 def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:

@@ -222,41 +222,30 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
     with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
         with _reading(file, verify=False) as (_, _, header):
             shape = header.get("compose")
-        if shape:
-            _restore_to_compose(file, shape, home, progress, replace=replace)
-            return
-        if not home.exists() and selection.CLONE_VARIABLE in os.environ:
+        if shape:  # the saved cluster's data were in volumes, so there is no directory to rename
+            from minik8s.cluster.operations import _composerestore
+
+            if selection.TOOLBOX_VARIABLE not in os.environ:
+                _composerestore.restore(file, shape, home, progress, replace=replace)
+                return
+            has_data = _composerestore.has_data()
+            move_in = _composerestore.move_in
+        elif not home.exists() and selection.CLONE_VARIABLE in os.environ:
             raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
-        if os.path.lexists(home.path) and not replace:
+        else:
+            has_data = os.path.lexists(home.path)
+            move_in = _move_in
+        if has_data and not replace:
             raise ClusterError(
                 f"cluster {home.name} exists: choose another --name, or add --replace to move that one aside"
             )
         staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
+        is_rootless = False if shape else None
         try:
-            down.with_pod_owners(staged, lambda: _stage(file, staged, progress))
-            if os.path.lexists(home.path):
-                _put_aside(home, progress)
-            staged.path.rename(home.path)
-            statefile.sync(home.path.parent)
+            down.with_pod_owners(staged, lambda: _stage(file, staged, progress), is_rootless=is_rootless)
+            move_in(staged, home, progress)
         finally:
-            down.with_pod_owners(staged, lambda: _discard(staged))
-
-
-def _restore_to_compose(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> None:
-    from minik8s.cluster.operations import _composerestore
-
-    if not _composerestore.is_beside_data():
-        _composerestore.restore(file, shape, home, progress, replace=replace)
-        return
-    if _composerestore.has_data() and not replace:
-        raise ClusterError(f"cluster {home.name} exists: choose another --name, or add --replace")
-    staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
-    try:
-        _stage(file, staged, progress)
-        (staged.path / origin.LOCATION).unlink()
-        _composerestore.move_in(staged, home, progress)
-    finally:
-        _discard(staged)
+            down.with_pod_owners(staged, lambda: _discard(staged), is_rootless=is_rootless)
 
 
 def _stage(file: Path, staged: Home, progress: Progress) -> None:
@@ -345,6 +334,13 @@ def _invalid(file: Path, reason: str) -> ClusterError:
     return ClusterError(
         f"{file} is damaged, or not from mk8s backup save ({reason}); nothing was changed: use another backup"
     )
+
+
+def _move_in(staged: Home, home: Home, progress: Progress) -> None:
+    if os.path.lexists(home.path):
+        _put_aside(home, progress)
+    staged.path.rename(home.path)
+    statefile.sync(home.path.parent)
 
 
 def _put_aside(home: Home, progress: Progress) -> None:

@@ -10,15 +10,14 @@ import signal
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import PAUSED, Provider
-from minik8s.cluster.providers.registry import compose_provider, host_provider, provider_of
+from minik8s.cluster.providers.interface import PAUSED
+from minik8s.cluster.providers.registry import provider_of, provider_of_remains
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 
 
 def components(home: Home) -> list[str]:
     """Return the names of the cluster's components, such as ``apiserver-0``, ``scheduler`` and ``kubelet-node-1``."""
-    return sorted(_provider(home).states())
+    return sorted(provider_of_remains(home).states())
 
 
 def resolve(name: str, known: list[str]) -> str:
@@ -55,7 +54,7 @@ def resume(home: Home, component: str) -> bool:
 
 def paused(home: Home) -> list[str]:
     """Return the names of the paused components; none for a cluster that is not running."""
-    return [name for name, state in _provider(home).states().items() if state == PAUSED]
+    return [name for name, state in provider_of_remains(home).states().items() if state == PAUSED]
 
 
 def resume_all(home: Home) -> list[str]:
@@ -63,7 +62,7 @@ def resume_all(home: Home) -> list[str]:
     resumed = []
     for name in paused(home):
         with contextlib.suppress(ClusterError):  # it was killed meanwhile
-            _provider(home).signal(name, signal.SIGCONT)
+            provider_of_remains(home).signal(name, signal.SIGCONT)
             resumed.append(name)
     return resumed
 
@@ -73,7 +72,7 @@ def end_all(home: Home, progress: Progress) -> None:
     for name in resume_all(home):
         progress.done(f"resumed {name}, which was paused")
     for node in partitioned(home):
-        _provider(home).set_connected(node, connected=True)
+        provider_of_remains(home).set_connected(node, connected=True)
         progress.done(f"reconnected {node}, which was partitioned")
 
 
@@ -92,24 +91,17 @@ def heal(home: Home, node: str) -> bool:
 
 def partitioned(home: Home) -> list[str]:
     """Return the names of the partitioned nodes; none for a cluster that is not running."""
-    return _provider(home).partitioned()
+    return provider_of_remains(home).partitioned()
 
 
 def is_running(home: Home) -> bool:
     """Return whether any process of the cluster is alive."""
-    return _provider(home).is_running()
+    return provider_of_remains(home).is_running()
 
 
 def require_running(home: Home) -> None:
     """Raise ClusterError, saying what to do, unless the cluster exists on this machine and is running."""
     provider_of(home).require_running()
-
-
-def _provider(home: Home) -> Provider:
-    """Return the cluster's provider. Processes that have lost their ``cluster.json`` still have pid files."""
-    if home.exists():
-        return provider_of(home)
-    return compose_provider(home) or host_provider(home, Spec(home.name, bridged=False))
 
 
 def _signal(home: Home, component: str, number: int) -> tuple[int, str]:

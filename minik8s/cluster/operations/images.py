@@ -12,7 +12,7 @@ import tempfile
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
-from minik8s.cluster.providers.registry import compose_provider, provider_of
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 
 ENGINES = ("docker", "podman")
@@ -88,9 +88,9 @@ def load(home: Home, source: str, tag: str = "") -> int:
         return run(home, "load", *tag_flags, "--", os.path.abspath(source))
     if can_only_be_a_file(source):
         raise ClusterError(f"{source}: there is no such file")
-    spec = provider_of(home).spec
-    provider = compose_provider(home)
-    engine = "docker" if provider and not tag and provider.project.has_image(source) else _engine_with(source)
+    provider = provider_of(home)
+    spec = provider.spec
+    engine = "docker" if not tag and provider.has_image(source) else _engine_with(source)
     if engine == spec.runtime and not tag and "upstream" not in spec.settings:
         print(f"{source}: the cluster's nodes use this engine and have it already")
         return 0

@@ -85,7 +85,7 @@ async def _await_stages(
     deadline.extend()
     progress.done(f"the API server answers at {client.config.server}")
     if any(process.program for process in plan_.processes if process.name in spec.api_names):
-        from minik8s.cluster.operations import _switching as switching
+        from minik8s.cluster.providers import _switching as switching
 
         await switching.create_additions(spec, client)
     if "layout" in spec.settings:

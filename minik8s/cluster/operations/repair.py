@@ -19,7 +19,7 @@ from minik8s.cluster.operations._datadirs import Contents, DamagedStore
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN
 from minik8s.cluster.providers.registry import provider_of, store_members
-from minik8s.cluster.state import disk, failure, origin
+from minik8s.cluster.state import disk, failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -111,7 +111,7 @@ def _find_corrupt_objects(report: Report) -> None:
 
 def damage_of(home: Home, member: str) -> str:
     """Return why a member that does not answer cannot use its files; empty if it can."""
-    if not _datadirs.has_data(home.etcd(member)):
+    if not inventory.has_store_data(home.etcd(member)):
         return ""  # a member starts without data, so it fails for another reason
     try:
         return _read_files(home, member).log_damage or _foreign_format(home, member)
@@ -138,7 +138,7 @@ def _read_member(home: Home, member: str) -> Contents:
 
 def _read_files(home: Home, member: str) -> Contents:
     directory = _datadirs.directory_of(home, member)
-    if not _datadirs.has_data(directory):
+    if not inventory.has_store_data(directory):
         raise DamagedStore(f"{directory}: the data is missing")
     return _datadirs.read(home, directory)
 
@@ -223,7 +223,7 @@ def prepare(home: Home, spec: Spec, progress: Progress) -> None:
     _datadirs.finish_rebuild(home)
     if not spec.members:
         return
-    with_data = [member for member in spec.members if _datadirs.has_data(home.etcd(member))]
+    with_data = [member for member in spec.members if inventory.has_store_data(home.etcd(member))]
     restored = [member for member in with_data if _datadirs.is_in_etcd_format(home.etcd(member))]
     missing = [member for member in spec.members if member not in with_data]
     if restored and restored == with_data:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile
-from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row
+from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -49,6 +49,34 @@ class SupervisedProvider(Provider):
         from minik8s.cluster.host.networking import rootless
 
         return rootless.inside_host_network(self.home, work)
+
+    # -- the cluster --
+
+    def preflight(self, startup: Startup) -> None:
+        from minik8s.cluster.providers import _startup
+
+        _startup.preflight(startup)
+
+    def starting(self, startup: Startup) -> contextlib.AbstractContextManager[None]:
+        from minik8s.cluster.providers import _startup
+
+        return _startup.starting(startup, self._provision_nodes)
+
+    def _provision_nodes(self, startup: Startup) -> None:
+        from minik8s.componentbase import clock
+
+        if startup.options.parent:
+            clock.make(self.home.clock)
+        for node in self.spec.node_names:
+            self.home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
+
+    def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
+        from minik8s.cluster.providers import _teardown
+
+        return _teardown.shut_down(self.home, self.spec, self._shutdown_order(), progress, grace_period, purge=purge)
+
+    def _shutdown_order(self) -> list[list[str]]:
+        return [self.spec.node_names]
 
     # -- components --
 
@@ -133,6 +161,25 @@ class SupervisedProvider(Provider):
         return _logfile.read(self.home.log(component), tail=tail, follow=follow)
 
     # -- nodes --
+
+    def require_resizable(self) -> None:
+        if "joined" in self.spec.settings:
+            raise ClusterError("this machine joined the cluster: run this command on the first machine")
+        if not pidfile.running(self.home, "supervisor"):
+            raise ClusterError(f"cluster {self.home.name} does not run: {self.start_command}")
+
+    def require_removable(self, node: str) -> None:
+        """The control plane needs no node."""
+
+    def remove_node(self, node: str) -> None:
+        from minik8s.cluster.providers import _teardown
+
+        self.in_network(partial(_teardown.remove_node, self.home, self.spec, node))
+
+    def reboot(self, node: str) -> None:
+        from minik8s.cluster.providers import _teardown
+
+        self.in_network(partial(_teardown.reboot, self.home, self.spec, node))
 
     def enter(self, node: str, command: list[str]) -> int:
         from minik8s.cluster.providers import _nsenter

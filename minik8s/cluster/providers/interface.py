@@ -3,11 +3,13 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple, Protocol, TypeVar
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -47,6 +49,29 @@ class Member(NamedTuple):
     client_url: str
     peer_url: str
     directory: Path
+
+
+@dataclass
+class Startup:
+    """The state that the steps of one ``up`` share."""
+
+    options: UpOptions
+    home: Home
+    progress: Progress
+    #: The desired spec.
+    spec: Spec
+    #: The spec so far; None for a new cluster.
+    stored: Spec | None
+    #: Why nodes cannot have network namespaces; empty if they can.
+    netns_error: str
+
+    # Filled in by the provider:
+    running_components: set[str] = field(default_factory=set)
+    #: The processes that are still to be waited for.
+    plan: Plan = field(default_factory=Plan)
+    #: Whether components were started, so that their logs may explain a failure.
+    launched: bool = False
+    changed: bool = True
 
 
 class Foreground(Protocol):
@@ -97,6 +122,27 @@ class Provider(ABC):
         """Run ``work`` where the components' addresses can be reached. That may be in a fork."""
         return work()
 
+    # -- the cluster; the caller holds its lock --
+
+    @abstractmethod
+    def preflight(self, startup: Startup) -> None:
+        """Raise ClusterError if this machine cannot run the cluster. Create nothing."""
+
+    @abstractmethod
+    def starting(self, startup: Startup) -> AbstractContextManager[None]:
+        """Give the cluster its addresses and store its spec. After the block, start the components that are missing."""
+
+    def repair_advice(self) -> str:
+        """Return the lines that end the error of a failed resume, if the cluster must run on to be repaired."""
+        return ""
+
+    @abstractmethod
+    def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
+        """Stop the pods and components, and return whether any was running. Keep the files in ``home``.
+
+        Without a ``grace_period``, the kubelets need not be told. ``purge`` also frees what the cluster has elsewhere.
+        """
+
     # -- components --
 
     @abstractmethod
@@ -145,6 +191,22 @@ class Provider(ABC):
     # -- nodes --
 
     @abstractmethod
+    def require_resizable(self) -> None:
+        """Raise ClusterError unless the cluster runs, and its nodes are managed from here."""
+
+    @abstractmethod
+    def require_removable(self, node: str) -> None:
+        """Raise ClusterError if the cluster cannot do without a node."""
+
+    @abstractmethod
+    def remove_node(self, node: str) -> None:
+        """Remove a drained node's components, pods, network, files and credentials."""
+
+    @abstractmethod
+    def reboot(self, node: str) -> None:
+        """Kill a node's components and containers, and have the former restarted."""
+
+    @abstractmethod
     def enter(self, node: str, command: list[str]) -> int:
         """Run a command, by default a shell, on a node with our streams. Return its exit code, or become it."""
 
@@ -156,12 +218,21 @@ class Provider(ABC):
     def partitioned(self) -> list[str]:
         """List the nodes that are cut off."""
 
+    def has_image(self, name: str) -> bool:
+        """Return whether the provider's own Docker engine, if it has one, has an image."""
+        return False
+
     # -- data --
 
-    def run_beside_data(self, arguments: list[str], *, output: Path | None = None) -> int | None:
-        """Run ``mk8s ARGUMENTS`` where the cluster's data are files in ``home``, and return its exit code.
+    @property
+    def is_beside_data(self) -> bool:
+        """Whether the cluster's data are files in ``home`` for this process."""
+        return True
 
-        Return None, and run nothing, if they are so for this process. ``output`` is a file for the command to create.
+    def run_beside_data(self, arguments: list[str], *, output: Path | None = None) -> int | None:
+        """Run ``mk8s ARGUMENTS`` beside the data, and return its exit code.
+
+        Return None, and run nothing, if this process is there. ``output`` is a file for the command to create.
         """
         return None
 

@@ -1,50 +1,50 @@
 """Selects a cluster's provider, and imports no other."""
 
-from typing import TYPE_CHECKING
-
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers._supervised import SupervisedProvider
 from minik8s.cluster.providers.interface import Member, Provider
-from minik8s.cluster.state import selection
+from minik8s.cluster.state import inventory, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-
-if TYPE_CHECKING:
-    from minik8s.cluster.providers.compose._provider import ComposeProvider
 
 
 def provider_of(home: Home) -> Provider:
     """Return the provider of a cluster, running or not. Raises ClusterError if there is no such cluster."""
-    if provider := compose_provider(home):
-        return provider
-    if not home.exists():
+    if home.exists():
+        return provider_for(home, Spec.load(home))
+    if not clone_of(home):
         raise ClusterError(
             f"there is no cluster {home.name} in {home.path.parent}; make it with: mk8s up --name {home.name}"
         )
-    return host_provider(home, Spec.load(home))
+    from minik8s.cluster.providers.compose._provider import ComposeProvider
+
+    return ComposeProvider(home, None)
+
+
+def provider_of_remains(home: Home) -> Provider:
+    """Like :func:`provider_of`, also for processes that have lost their ``cluster.json`` but have pid files."""
+    is_known = home.exists() or clone_of(home)
+    return provider_of(home) if is_known else SupervisedProvider(home, Spec(home.name, bridged=False))
+
+
+def provider_for(home: Home, spec: Spec) -> Provider:
+    """Return the provider that runs ``spec``, which need not be stored yet."""
+    if "compose" in spec.settings:
+        from minik8s.cluster.providers.compose._provider import ComposeProvider
+
+        return ComposeProvider(home, spec)
+    if "layout" in spec.settings:
+        from minik8s.cluster.providers._kubeadm.provider import KubeadmProvider
+
+        return KubeadmProvider(home, spec)
+    return SupervisedProvider(home, spec)
+
+
+def clone_of(home: Home) -> str:
+    """Return the clone for whose cluster, which has no directory, ``home`` stands; empty for any other."""
+    may_be_a_clone = home.name == selection.COMPOSE and not home.exists() and not inventory.is_cluster(home)
+    return selection.clone() if may_be_a_clone else ""
 
 
 def store_members(home: Home) -> dict[str, Member]:
     return provider_of(home).members()
-
-
-def compose_provider(home: Home) -> "ComposeProvider | None":
-    """Return the provider of a cluster that Compose runs, for ``mk8s up`` or in a clone; None for any other."""
-    if home.exists():
-        directory = str(home.path / "compose") if "compose" in Spec.load(home).settings else ""
-    else:
-        directory = selection.clone() if home.name == selection.COMPOSE else ""
-    if not directory:
-        return None
-    from minik8s.cluster.providers.compose._provider import ComposeProvider
-
-    return ComposeProvider(home, directory)
-
-
-def host_provider(home: Home, spec: Spec) -> SupervisedProvider:
-    """Return the provider that runs ``spec`` on this host. The spec need not be stored yet."""
-    if "layout" not in spec.settings:
-        return SupervisedProvider(home, spec)
-    from minik8s.cluster.providers._kubeadm.provider import KubeadmProvider
-
-    return KubeadmProvider(home, spec)

@@ -54,6 +54,8 @@ class Home:
         self.pki = self.path / "pki"
         self.logs = self.path / "logs"
         self.run = self.path / "run"
+        #: Exists while the stored objects must be updated. Holds the former path, if that is known.
+        self.relocating = self.path / "relocating"
         self.clock = self.run / "clock"
 
     @classmethod

@@ -276,3 +276,17 @@ def record_location(home: Home, *, durable: bool = False) -> None:
     file = home.path / origin.LOCATION
     if not file.exists() or file.read_bytes() != content:
         statefile.write(file, content, durable=durable)
+
+
+def begin_relocation(home: Home, former: str = "") -> None:
+    """Record that the stored objects must be updated before the store starts again."""
+    if not home.relocating.exists():
+        statefile.write(home.relocating, os.fsencode(former))
+
+
+def relocated_from(home: Home) -> str:
+    return os.fsdecode(home.relocating.read_bytes()) if home.relocating.exists() else ""
+
+
+def has_store_data(directory: Path) -> bool:
+    return (directory / "member" / "snap" / "db").exists() or any(directory.glob("member/wal/*.wal"))

@@ -11,10 +11,10 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ipv6, network, ports, rootless
 from minik8s.cluster.machines import tokens
 from minik8s.cluster.operations import launcher
-from minik8s.cluster.operations._allocation import allocate_network
 from minik8s.cluster.operations._desiredspec import desired_spec
 from minik8s.cluster.operations.up import UpOptions
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers._allocation import allocate_network
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.ports import free_port

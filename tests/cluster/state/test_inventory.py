@@ -94,7 +94,7 @@ def test_a_rebuild_of_the_store_leaves_the_users_file_in_place(tmp_path: Path) -
     aside = _datadirs.rebuild(home, Spec.load(home), home.etcd("etcd-0"), {KEY: b"new"}, rewinds=False)
     assert stored(home) == {KEY: b"new"}
     assert (home.path / "etcd/notes").exists()
-    assert _datadirs.has_data(aside / "etcd-0")
+    assert inventory.has_store_data(aside / "etcd-0")
 
 
 @pytest.mark.root

@@ -21,9 +21,9 @@ from minik8s.cluster.planning.fullplan import NETNS
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile, _nsenter, _probe, _processtable, _rollout
-from minik8s.cluster.providers._kubeadm import programs
+from minik8s.cluster.providers._kubeadm import checks, programs
 from minik8s.cluster.providers._supervised import SupervisedProvider
-from minik8s.cluster.providers.interface import Foreground, Member, Row
+from minik8s.cluster.providers.interface import Foreground, Member, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
 
@@ -42,6 +42,28 @@ class _Pod(NamedTuple):
 
 
 class KubeadmProvider(SupervisedProvider):
+    def preflight(self, startup: Startup) -> None:
+        checks.check(self.spec, startup.stored, startup.netns_error, is_running=self.is_running())
+        super().preflight(startup)
+
+    def _provision_nodes(self, startup: Startup) -> None:
+        from minik8s.cluster.providers._kubeadm import provisioning
+
+        provisioning.provision(self.spec, self.home, startup.progress)
+
+    def repair_advice(self) -> str:
+        """Only a running node has a shell, from which to undo the change that keeps it from starting."""
+        return checks.advice(self.spec)
+
+    def _shutdown_order(self) -> list[list[str]]:
+        """Pods may need the control plane until they have stopped."""
+        last = control_plane(self.spec)
+        return [[node for node in self.spec.node_names if node != last], [last]]
+
+    def require_removable(self, node: str) -> None:
+        if node == control_plane(self.spec):
+            raise ClusterError(f"{node} runs the control plane and holds the store, so it cannot be removed")
+
     def _pods(self) -> dict[str, _Pod]:
         """Return the components that run in pods, in start order."""
         pods = {name: _Pod(control_plane(self.spec), program) for name, program in _STATIC_PODS.items()}

@@ -21,14 +21,15 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.planning import _compose as plan
+from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _rollout
-from minik8s.cluster.providers.compose import _files, _toolbox
+from minik8s.cluster.providers.compose import _files, _provision, _toolbox
 from minik8s.cluster.providers.compose._containers import SERVICE
 from minik8s.cluster.providers.compose._project import OVERRIDE, Container, Project, environment_of, mount_at
-from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row
-from minik8s.cluster.state import origin, selection
+from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
+from minik8s.cluster.state import inventory, origin, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
 from minik8s.cluster.state.spec import Spec
@@ -37,27 +38,27 @@ _KILL_TIMEOUT = 30.0
 
 
 class ComposeProvider(Provider):
-    """Runs the project in ``directory``: a clone, or the one that ``mk8s up`` wrote in the cluster's directory."""
+    """Runs the project that ``mk8s up`` writes in the cluster's directory or, without a ``spec``, that of the clone."""
 
-    def __init__(self, home: Home, directory: str) -> None:
+    def __init__(self, home: Home, spec: Spec | None) -> None:
         if original := origin.original(home.path):
             raise ClusterError(
                 f"{home.path} is a copy of {original}, whose data is in Docker's volumes: "
                 "copy that cluster with mk8s backup save and restore"
             )
         self.home = home
-        self.is_clone = not home.exists()
-        if self.is_clone:
+        self._spec = spec
+        self.is_clone = spec is None
+        if spec is None:
             endpoint, _ = dockerhost.configured()
-            self.project = Project(endpoint, Path(directory), {})
+            self.project = Project(endpoint, Path(selection.clone()), {})
         else:
-            endpoint = self.spec.endpoint or dockerhost.DEFAULT
-            self.project = Project(endpoint, Path(directory), self.spec.settings["compose"])
+            self.project = Project(spec.endpoint or dockerhost.DEFAULT, home.path / "compose", spec.settings["compose"])
 
     @cached_property
     def spec(self) -> Spec:
-        if not self.is_clone:
-            return Spec.load(self.home)
+        if self._spec:
+            return self._spec
         services = sorted(self.project.containers())
 
         def named(kind: str) -> list[str]:
@@ -78,6 +79,92 @@ class ComposeProvider(Provider):
     @property
     def start_command(self) -> str:
         return "docker compose up -d" if self.is_clone else super().start_command
+
+    # -- the cluster --
+
+    def preflight(self, startup: Startup) -> None:
+        if not self.is_clone:  # whose admin container can still write a new node into the files
+            self.project.require_compose()
+
+    @contextlib.contextmanager
+    def starting(self, startup: Startup) -> Iterator[None]:
+        progress = startup.progress
+        states = self.states()
+        was_running = self.is_running()
+        if was_running:
+            progress.done(f"cluster {self.home.name} is already running")
+        else:
+            verb = "resuming" if startup.stored else "creating"
+            progress.done(f"{verb} cluster {self.home.name} with Docker Compose, in {self.project.directory}")
+            self._reconnect_nodes()
+            self.provision(startup.options, progress)
+        yield
+        while len(self.spec.node_names) < (startup.options.nodes or 0):
+            self._add_node(progress)
+        if self.is_clone:  # the user starts its other services
+            return
+        inventory.record_location(self.home)
+        flags = ["--no-recreate"] if was_running else []
+        if startup.options.timeout:
+            flags.append(f"--wait-timeout={max(1, round(startup.options.timeout))}")
+        progress.update("starting the containers")
+        try:
+            self.project.compose("up", "--detach", "--wait", *flags)
+        finally:
+            startup.launched = bool(self.logged())
+        _provision.write_kubeconfig(self.project, self.home)
+        progress.done(f"the API server answers at {self.spec.api_url()}")
+        count = len(self.spec.node_names)
+        progress.done("node is Ready" if count == 1 else f"{count} nodes are Ready")
+        startup.changed = self.states() != states
+
+    def provision(self, options: UpOptions, progress: Progress) -> None:
+        """Give a stopped cluster its directory, ports, image and files."""
+        inventory.record(self.home)
+        inventory.record_location(self.home)
+        _provision.choose_ports(options, self.home, self.spec)
+        self.install(progress)
+
+    def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
+        was_running = self.is_running()
+        if not self.project.name:  # Compose would go by the directory's name, which another clone may have too
+            raise ClusterError("this clone's cluster has no containers; docker compose down --volumes removes its data")
+        if (self.project.directory / "docker-compose.yml").exists():
+            self.project.require_compose()
+            self._reconnect_nodes()
+            try:
+                self._recover_from_kill(progress)
+            except ClusterError as error:
+                progress.note(f"pods or load balancers may be left: {error}")
+            if was_running:
+                progress.update("stopping the containers")
+            # All profiles: the volumes of the services that were left out go too.
+            self.project.compose("--profile=*", *(("down", "--volumes") if purge else ("stop",)))
+        if was_running:
+            progress.done("stopped the containers")
+        return was_running
+
+    def _reconnect_nodes(self) -> None:
+        for node in self.partitioned():
+            self.set_connected(node, connected=True)
+
+    def _recover_from_kill(self, progress: Progress) -> None:
+        """Start ``admin`` and ``cloud`` if either was killed: only they can remove the pods and load balancers."""
+        cleaners = {name: each for name, each in self._components().items() if name in ("admin", "cloud")}
+        if all(container["State"]["ExitCode"] != 128 + signal.SIGKILL for container in cleaners.values()):
+            return
+        progress.update("cleaning up after the containers that were killed")
+        with self.project.engine() as api:
+            for container in cleaners.values():
+                api.start(container["Id"])
+        for node in self.spec.node_names:
+            if self.states().get(f"kubelet-{node}") == DOWN:
+                self._remove_pods(node)
+        deadline = time.monotonic() + _KILL_TIMEOUT
+        while "cloud" in cleaners and self._health_of("cloud") == "refused":  # once it listens, it handles SIGTERM
+            if time.monotonic() > deadline:
+                raise ClusterError("cloud does not start")
+            time.sleep(0.2)
 
     # -- components --
 
@@ -274,8 +361,8 @@ class ComposeProvider(Provider):
         if not self.is_clone:
             self.spec.save(self.home)
 
-    def add_node(self, progress: Progress) -> str:
-        """Add a node, and return its name. In a running cluster, wait until it is Ready."""
+    def _add_node(self, progress: Progress) -> None:
+        """Add a node. In a running cluster, wait until it is Ready."""
         nodes = self.spec.node_names
         free = [name for number in range(1, plan.MAX_NODES + 1) if (name := f"node-{number}") not in nodes]
         if not free:
@@ -290,10 +377,16 @@ class ComposeProvider(Provider):
             self._issue_credentials()
             self.project.compose("up", "--detach", "--no-deps", "--wait", *plan.services_of(node))
             progress.done(f"{node} is Ready")
-        return node
+
+    def require_resizable(self) -> None:
+        self.require_running()
+
+    def require_removable(self, node: str) -> None:
+        self.project.require_compose()
+        if len(self.spec.node_names) == 1:
+            raise ClusterError("a Compose cluster needs one node: add another first, with mk8s node add")
 
     def remove_node(self, node: str) -> None:
-        """Remove a drained node's containers, pods and files."""
         self.set_nodes([name for name in self.spec.node_names if name != node])
         containers = self.project.containers()
         self.stop([f"kubelet-{node}", f"proxy-{node}"])
@@ -321,10 +414,17 @@ class ComposeProvider(Provider):
         purge = ("-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={dockerhost.DEFAULT}")
         self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
 
+    def has_image(self, name: str) -> bool:
+        return self.project.has_image(name)
+
     # -- data --
 
+    @property
+    def is_beside_data(self) -> bool:
+        return TOOLBOX_VARIABLE in os.environ
+
     def run_beside_data(self, arguments: list[str], *, output: Path | None = None) -> int | None:
-        if TOOLBOX_VARIABLE in os.environ:
+        if self.is_beside_data:
             return None
         code = _toolbox.run(self.project, self.spec, ["mk8s", *arguments], output=output)
         if output and code == 0 and self.project.is_inside:  # or only root could read it in the clone
@@ -332,7 +432,7 @@ class ComposeProvider(Provider):
         return code
 
     def members(self) -> dict[str, Member]:
-        if TOOLBOX_VARIABLE not in os.environ:
+        if not self.is_beside_data:
             raise ClusterError("under Compose the store is not published: use mk8s snapshot and mk8s store")
         names = self.spec.members
         return {

@@ -1,12 +1,13 @@
 """Allocates a cluster's subnet and ports, which all clusters on a host compete for, and creates its network."""
 
+import contextlib
 from ipaddress import IPv4Network
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations import _relocation
-from minik8s.cluster.operations._options import UpOptions
+from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import LOAD_BALANCER, SERVICE_CIDR, Spec, others
 
@@ -23,14 +24,17 @@ def allocate_network(
     """
     has_host_bridge = spec.bridged and not spec.rootless
     with machine_lock() as reservations:
-        neighbours = [*others(home), *filter(None, [_relocation.original_spec(home)])]
+        neighbours = list(others(home))
+        if original := inventory.relocated_from(home):  # it may be in another MK8S_HOME
+            with contextlib.suppress(ClusterError, OSError):
+                neighbours.append(Spec.load(Home.at(original)))
         stored_addresses = _addresses_in_store(spec)
         if has_host_bridge:
             _allocate_subnet(spec, home, neighbours, running, options, progress)
         taken = reservations.ports(supervisor_pid) | {port for other in neighbours for port in other.ports.values()}
         _allocate_ports(spec, taken, running, options, progress)
         if home.exists() and _addresses_in_store(spec) != stored_addresses:
-            _relocation.begin(home)
+            inventory.begin_relocation(home)
         reservations.add(supervisor_pid, set(spec.ports.values()))
         spec.save(home)  # first, so that `down` finds whatever is made from here on
         if has_host_bridge:
@@ -65,7 +69,7 @@ def _allocate_subnet(
         if not running and (route := network.clash(previous, routes)):
             progress.note(f"subnet {previous} overlaps {route}, and this cluster cannot change it")
         return
-    is_established = home.exists() and not _relocation.is_pending(home) and not network.is_taken(spec, owner)
+    is_established = home.exists() and not home.relocating.exists() and not network.is_taken(spec, owner)
     if is_established and not is_changed and not network.clash(previous, routes):
         return
 

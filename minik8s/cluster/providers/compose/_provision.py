@@ -1,4 +1,4 @@
-"""The steps of ``up`` and ``down`` for a cluster that Compose runs: Compose creates its network and its processes."""
+"""Chooses the spec of a cluster that Compose runs: its size, project name, subnet and ports."""
 
 import base64
 import os
@@ -10,14 +10,10 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations import faults
-from minik8s.cluster.operations._options import UpOptions
 from minik8s.cluster.planning._compose import MAX_NODES
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.providers.compose import _files
 from minik8s.cluster.providers.compose._project import Project, compose_command
-from minik8s.cluster.providers.compose._provider import ComposeProvider
-from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, write
 from minik8s.cluster.state.spec import Spec, others
 
@@ -40,48 +36,12 @@ def is_possible(options: UpOptions) -> bool:
     return bool(compose_command())
 
 
-def up(options: UpOptions, home: Home, progress: Progress) -> tuple[Spec, bool]:
-    """Create, resume or grow the cluster, and wait for it. Return its spec, and whether anything changed."""
+def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
+    """Return ``stored`` if the options suit it, or a new spec with a project name and a subnet of its own."""
     _check(options)
-    is_new = not home.exists()
-    provider = create(options, home) if is_new else ComposeProvider(home, str(home.path / "compose"))
-    spec = provider.spec
-    _check_changes(options, spec)
-    inventory.record_location(home)
-    states = provider.states()
-    was_running = provider.is_running()
-    if was_running:
-        progress.done(f"cluster {home.name} is already running")
-    else:
-        verb = "creating" if is_new else "resuming"
-        progress.done(f"{verb} cluster {home.name} with Docker Compose, in {provider.project.directory}")
-    try:
-        faults.end_all(home, progress)
-        if not was_running:
-            choose_ports(options, home, spec)
-            provider.install(progress)
-        while len(spec.node_names) < (options.nodes or 0):
-            provider.add_node(progress)
-        flags = ["--no-recreate"] if was_running else []
-        if options.timeout:
-            flags.append(f"--wait-timeout={max(1, round(options.timeout))}")
-        progress.update("starting the containers")
-        provider.project.compose("up", "--detach", "--wait", *flags)
-        _write_kubeconfig(provider)
-    except BaseException as error:
-        if not was_running:
-            _roll_back(provider, progress, error, is_new=is_new)
-        raise
-    finally:
-        ports.release()
-    progress.done(f"the API server answers at https://127.0.0.1:{spec.port('apiserver-0')}")
-    progress.done("node is Ready" if len(spec.node_names) == 1 else f"{len(spec.node_names)} nodes are Ready")
-    return spec, provider.states() != states
-
-
-def create(options: UpOptions, home: Home) -> ComposeProvider:
-    """Store the spec of a new cluster, with a project name and a subnet of its own."""
-    _check(options)
+    if stored:
+        _check_changes(options, stored)
+        return stored
     endpoint, _ = (options.endpoint, "") if options.endpoint else dockerhost.configured()
     if not endpoint.startswith("unix://"):
         raise ClusterError(f"the Docker engine at {endpoint} publishes no ports here: use one on a unix socket")
@@ -92,48 +52,9 @@ def create(options: UpOptions, home: Home) -> ComposeProvider:
     if socket := os.environ.get("MK8S_DOCKER_SOCKET"):
         variables["MK8S_DOCKER_SOCKET"] = socket
     sizes = (options.nodes or 1, options.etcd or 1, options.apiservers or 1)
-    inventory.record(home)
-    inventory.record_location(home)
-    Spec(
+    return Spec(
         home.name, *sizes, "docker", endpoint, bridged=False, settings={**options.settings, "compose": variables}
-    ).save(home)
-    return ComposeProvider(home, str(project.directory))
-
-
-def down(provider: ComposeProvider, progress: Progress, *, purge: bool) -> bool:
-    """Stop the containers; with ``purge``, remove them and their volumes. Return whether any was running."""
-    was_running = provider.is_running()
-    if not provider.project.name:  # Compose would go by the directory's name, which another clone may have too
-        raise ClusterError("this clone's cluster has no containers; docker compose down --volumes removes its data")
-    if (provider.project.directory / "docker-compose.yml").exists():
-        provider.project.require_compose()
-        faults.end_all(provider.home, Progress(quiet=True))
-        if was_running:
-            progress.update("stopping the containers")
-        # All profiles: the volumes of the services that were left out go too.
-        provider.project.compose("--profile=*", *(("down", "--volumes") if purge else ("stop",)))
-    if was_running:
-        progress.done("stopped the containers")
-    return was_running
-
-
-def discard(provider: ComposeProvider) -> None:
-    """Remove a cluster that :func:`create` has just made."""
-    down(provider, Progress(quiet=True), purge=True)
-    inventory.Inventory(provider.home).remove()
-
-
-def _roll_back(provider: ComposeProvider, progress: Progress, cause: BaseException, *, is_new: bool) -> None:
-    has_useful_logs = isinstance(cause, ClusterError) and provider.logged()
-    progress.note("taking down what was started")
-    try:
-        if is_new and not has_useful_logs:
-            discard(provider)
-        else:
-            down(provider, Progress(quiet=True), purge=False)
-            progress.note(f"for the logs, run docker compose logs in {provider.project.directory}")
-    except ClusterError as error:  # raise the original failure instead
-        progress.note(f"cleaning up failed too: {error}; try: mk8s down --name {provider.home.name}")
+    )
 
 
 def _check(options: UpOptions) -> None:
@@ -141,7 +62,6 @@ def _check(options: UpOptions) -> None:
         f"--nodes {options.nodes}: use 1 to {MAX_NODES}": options.nodes not in (None, *range(1, MAX_NODES + 1)),
         "this --etcd: use 1 or 3": options.etcd not in (None, 1, 3),
         f"--apiservers {options.apiservers}: use 1 or 2": options.apiservers not in (None, 1, 2),
-        f"--api-port {options.api_port}: use 1 to 65535": (options.api_port or 0) not in range(1 << 16),
         f"--runtime {options.runtime}: its nodes use Docker": options.runtime not in (None, "docker"),
         "--subnet: set MK8S_SUBNET_PREFIX": options.subnet,
         "--layout or --upstream": options.layout or options.upstream,
@@ -192,9 +112,8 @@ def choose_ports(options: UpOptions, home: Home, spec: Spec) -> None:
         taken.add(spec.ports[endpoint])
 
 
-def _write_kubeconfig(provider: ComposeProvider) -> None:
-    home = provider.home
-    text = provider.project.execute(provider.project.containers()["admin"], "cat", "/pki/kubeconfig")
+def write_kubeconfig(project: Project, home: Home) -> None:
+    text = project.execute(project.containers()["admin"], "cat", "/pki/kubeconfig")
     content = orjson.loads(text.replace(b"mk8s-compose", f"mk8s-{home.name}".encode()))
     kubeconfig.renew(home, content)
     write(home.pki / "ca.crt", base64.b64decode(content["clusters"][0]["cluster"]["certificate-authority-data"]))

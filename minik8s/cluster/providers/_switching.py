@@ -9,11 +9,11 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations import down
 from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import _teardown
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
@@ -44,8 +44,7 @@ def vacate_nodes(before: Spec, spec: Spec, home: Home, progress: Progress) -> No
             (home.run / f"{name}.pid").unlink(missing_ok=True)
     for node in proxies:
         _delete_nftables_tables(before.namespace(node))
-    if problems := down.wait_for_pod_removal(down.start_removing_pods(before, home, nodes)):
-        raise ClusterError("not everything could be removed: " + "; ".join(problems))
+    _teardown.require_removed(_teardown.wait_for_pod_removal(_teardown.start_removing_pods(before, home, nodes)))
     for node in nodes:
         Inventory(home).unmount(f"nodes/{node}")
         network.remove_node(before, node)
