@@ -116,6 +116,8 @@ class ShutdownServer:
         with contextlib.suppress(RuntimeServiceError):  # each pod's stop reports it
             await self._cache.relist()  # a worker may have been starting a container
         self._running = {labels.pod_uid(container): _pod_name(container) for container in self._cache.running()}
+        if not grace:  # the client kills the others
+            self._running = {uid: name for uid, name in self._running.items() if self._never_restarts(uid)}
         uids = list(self._running)
         log.info("stopping %d pods within %g s", len(uids), grace)
 
@@ -129,12 +131,16 @@ class ShutdownServer:
             report()
         critical = [uid for uid in uids if self._is_critical(uid)]
         await asyncio.gather(*(stop(uid, grace) for uid in uids if uid not in critical))
-        remaining = max(deadline - current_world().monotonic(), _MIN_CRITICAL_SECONDS)
+        remaining = max(deadline - current_world().monotonic(), _MIN_CRITICAL_SECONDS) if grace else 0.0
         await asyncio.gather(*(stop(uid, remaining) for uid in critical))
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_STATUS_FLUSH_SECONDS):
                 while not all(map(self._status_manager.is_synced, uids)):
                     await asyncio.sleep(_POLL_SECONDS)
+
+    def _never_restarts(self, uid: str) -> bool:
+        worker = self._workers.get(uid)
+        return worker is not None and worker.pod["spec"].get("restartPolicy") == "Never"
 
     def _is_critical(self, uid: str) -> bool:
         worker = self._workers.get(uid)
@@ -146,7 +152,7 @@ class ShutdownServer:
         pod = worker.pod if worker else None
         observed = self._cache.pod(uid)
         grace = seconds if pod is None else min(seconds, spec.termination_grace(pod))
-        if pod and pod["spec"].get("restartPolicy") == "Never":
+        if pod and self._never_restarts(uid):
             self._status_manager.set_disruption_condition(pod, _DISRUPTED)
         try:
             await self._stopper.stop_all(pod, observed, grace)

@@ -14,10 +14,10 @@ from minik8s.kubelet.cri.api import ContainerState
 from tests.kubelet.conftest import Node, state
 
 
-async def stop_pods(node: Node) -> tuple[list[dict], asyncio.StreamWriter]:
+async def stop_pods(node: Node, grace: int = 5) -> tuple[list[dict], asyncio.StreamWriter]:
     with short_path(node.kubelet.layout.shutdown_socket) as path:
         reader, writer = await asyncio.open_unix_connection(path)
-    writer.write(b'{"grace": 5}\n')
+    writer.write(orjson.dumps({"grace": grace}) + b"\n")
     replies = [orjson.loads(await reader.readline())]
     while replies[-1]["running"]:
         replies.append(orjson.loads(await reader.readline()))
@@ -51,6 +51,20 @@ async def test_pods_stop_without_failing_and_start_with_the_next_kubelet(node: N
     await node.until("all run", lambda: len(node.kubelet.cache.running()) == 4)
     once = await node.pod("once", "has failed", lambda pod: pod["status"]["phase"] == "Failed")
     assert meta.condition_is_true(once, "DisruptionTarget")
+
+
+async def test_without_grace_only_pods_that_never_restart_are_stopped_and_marked(node: Node) -> None:
+    await node.start()
+    await node.create("db")
+    await node.create("once", restartPolicy="Never")
+    for name in ("db", "once"):
+        await node.running(name)
+    replies, writer = await stop_pods(node, grace=0)
+    assert replies[0]["running"] == [f"{node.namespace}/once"]
+    await node.pod("once", "is marked", lambda pod: meta.condition_is_true(pod, "DisruptionTarget"))
+    writer.close()
+    with pytest.raises(ConnectionAbortedError):
+        await node.until("the kubelet exits", lambda: False)
 
 
 async def test_containerized_kubelet_stops_its_pods_on_sigterm_and_then_itself(node: Node, monkeypatch) -> None:
