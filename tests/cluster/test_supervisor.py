@@ -18,6 +18,7 @@ from minik8s.cluster.operations.upgrade import kill_supervisor
 from minik8s.cluster.processes import control
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from tests.ports import free_port
 from tests.waiting import eventually, stretched
 
@@ -89,6 +90,7 @@ def test_a_killed_process_is_started_again(toys: Toys) -> None:
 def test_an_upstream_binary_is_run_restarted_replaced_and_removed_like_a_module(toys: Toys) -> None:
     script = 'echo "started without a proxy for $NO_PROXY"; exec sleep 1000'
     toys.plan({"name": "a", "module": "", "program": "/bin/sh", "flags": ["-c", script]})
+    Spec(toys.home.name, settings={"subnet": "172.30.0.0/16"}).save(toys.home)
     toys.start()
 
     def started(times: int) -> pidfile.Record:
@@ -98,6 +100,7 @@ def test_an_upstream_binary_is_run_restarted_replaced_and_removed_like_a_module(
     first = started(1)
     assert first.command == ["/bin/sh", "-c", script]
     assert "10.96.0.0/16" in toys.log("a")
+    assert "172.30.0.0/16" in toys.log("a")
     first.kill()
     second = started(2)
     control.ask_once(toys.home, {"do": "replace", "name": "a"})

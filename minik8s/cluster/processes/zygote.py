@@ -28,6 +28,8 @@ import orjson
 from minik8s.cluster.planning.parts import API, REST, STORE, Process
 from minik8s.cluster.processes.loadedcode import LoadedCode
 from minik8s.cluster.processes.terminal import Terminal
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import debugging, lazyimport
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns
@@ -184,7 +186,7 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
         os.environ[clock.VARIABLE] = str(clock_file)
     sys.argv = [process.module, *process.arguments]
     if process.program:
-        _bypass_http_proxy()
+        _bypass_http_proxy(log.parent.parent)
     if predecessor:
         import_ahead(process.module)
         os.write(gate, b".")
@@ -200,10 +202,11 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
     return _exit_code(lambda: runpy.run_module(process.module, run_name="__main__", alter_sys=True))
 
 
-def _bypass_http_proxy() -> None:
+def _bypass_http_proxy(directory: Path) -> None:
     """Keep a Go program from sending its requests to nodes, pods and Services through the user's HTTP proxy."""
+    chosen = Spec.load(Home.at(directory)).settings.get("subnet") if (directory / "cluster.json").exists() else ""
     exempt = os.environ.get("NO_PROXY") or os.environ.get("no_proxy")
-    os.environ["NO_PROXY"] = ",".join(filter(None, [exempt, "10.64.0.0/11,10.96.0.0/16,fd00:10::/32,.svc"]))
+    os.environ["NO_PROXY"] = ",".join(filter(None, [exempt, chosen, "10.64.0.0/11,10.96.0.0/16,fd00:10::/32,.svc"]))
 
 
 def import_ahead(package: str) -> None:
