@@ -246,22 +246,24 @@ def test_no_sequence_of_commands_loses_or_shares_data(tmp_path: Path, seed: int)
         down.remove_folder(tmp_path)
 
 
-def test_doctor_names_a_deleted_cluster_and_down_removes_it(mine: Running) -> None:
-    mine.up("--subnet", "198.19.0.0/16")
+@pytest.mark.parametrize(("suffix", "prefix"), [("", "198.19."), (".old", "100.119.")], ids=["in place", "renamed"])
+def test_doctor_names_a_deleted_cluster_and_down_removes_it(mine: Running, suffix: str, prefix: str) -> None:
+    mine.up("--subnet", f"{prefix}0.0/16")
     mine.apply(*workload())
     mine.kubectl("wait", "--for=condition=Ready", "pod/notes", "--timeout=2m", timeout=150)
-    assert mine.get("pod", "notes")["status"]["podIP"].startswith("198.19.")
+    assert mine.get("pod", "notes")["status"]["podIP"].startswith(prefix)
     records = [mine.record(name) for name in mine.home.processes_recorded()]
     namespace = Path("/run/netns", mine.spec.namespace("node-1"))
-    shutil.rmtree(mine.home.path, ignore_errors=True)
+    shutil.rmtree(mine.home.path.rename(f"{mine.home.path}{suffix}"), ignore_errors=True)
     fix = f"MK8S_HOME={mine.parent} mk8s down --name {mine.name}"
     report = mine.mk8s("doctor", check=False).stdout
-    assert fix in report
+    assert report.count(fix) == 1
     assert namespace.name in report
 
     mine.down()
     assert not any(record.alive for record in records)
     assert not down.mounts_below(mine.parent)
-    assert "198.19." not in subprocess.check_output(["ip", "route"], text=True)
-    assert subprocess.run(["pgrep", "-f", str(mine.home.path)], check=False).returncode == 1
+    assert prefix not in subprocess.check_output(["ip", "route"], text=True)
+    search = ["pgrep", "-f", str(mine.home.path)]
+    eventually(lambda: subprocess.run(search, check=False).returncode == 1, "the pods' monitors have exited")
     assert fix not in mine.mk8s("doctor", check=False).stdout

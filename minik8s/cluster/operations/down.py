@@ -3,6 +3,7 @@
 import contextlib
 import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -13,9 +14,9 @@ from minik8s.cluster.operations import faults, orphans
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _teardown, registry
 from minik8s.cluster.providers._teardown import start_removing_pods, wait_for_pod_removal
-from minik8s.cluster.state import failure, inventory, origin, pidfile
+from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.inventory import Inventory
+from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import syscalls
@@ -108,35 +109,29 @@ def _purge(home: Home, progress: Progress) -> None:
 
 def remove_orphan(home: Home, progress: Progress) -> bool:
     """Remove the processes, pods and network of a deleted cluster that was in ``home``. Return whether it had any."""
-    directory = os.path.realpath(home.path)
-    orphan = orphans.find().get(directory)
+    orphan = orphans.of(home)
     if orphan is None:
         return False
     spec = orphan.spec()
 
     def remove_processes() -> list[str]:
-        # The supervisor and its guard restart each other.
-        while (rest := orphans.find().get(directory)) and rest.processes:
-            for _, record in rest.processes:
-                record.kill()
-            pidfile.await_killed({f"{name}/{record.pid}": record for name, record in rest.processes})
+        orphans.kill(orphan)
         problems = []
         for runtime in dict.fromkeys(["native", spec.runtime]):
             spec.runtime = runtime
-            problems += wait_for_pod_removal(start_removing_pods(spec, home, spec.node_names, even_if_gone=True))
+            problems += wait_for_pod_removal(start_removing_pods(spec, orphan.home, spec.node_names, even_if_gone=True))
         return problems
 
     member = min((record.pid for _, record in orphan.processes), default=0)
     problems = with_pod_owners(home, remove_processes, member=member)
     problems += network.remove(spec, str(orphan.home.path)) if spec.bridged else []
     _teardown.require_removed(problems)
-    contents = Inventory(home)
-    contents.unmount()
-    has_data = "etcd" in contents.entries or {inventory.Kind.CONFIG, inventory.Kind.VOLUME} & {
-        *contents.entries.values()
-    }
-    if not has_data:  # only the mount points that `rm` could not delete, and what was written since
-        with_pod_owners(home, lambda: _purge(home, progress))
+    for place in orphan.places():
+        contents = Inventory(place)
+        contents.unmount()
+        has_data = "etcd" in contents.entries or {Kind.CONFIG, Kind.VOLUME} & set(contents.entries.values())
+        if not has_data:  # only the mount points that `rm` could not delete, and what was written since
+            with_pod_owners(place, partial(_purge, place, progress))
     progress.done(f"removed the processes, pods and network of the deleted cluster {home.name}")
     return True
 

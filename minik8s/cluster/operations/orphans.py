@@ -4,6 +4,7 @@ Their spec is gone. A process shows its cluster by the deleted log file that it 
 """
 
 import contextlib
+import copy
 import os
 import re
 from dataclasses import dataclass, field
@@ -22,11 +23,23 @@ _DELETED_LOG = re.compile(r"(?P<directory>/.*)/logs/(?P<process>[^/]+)\.log \(de
 
 @dataclass
 class Orphan:
-    """The remains of a cluster: its processes with the names of their logs, and the number of its bridge."""
+    """The remains of a cluster: its processes with the names of their logs, and the number of its bridge.
+
+    ``home`` is where it was started, and ``moved_to`` where it was deleted, if that is elsewhere.
+    """
 
     home: Home
     processes: list[tuple[str, pidfile.Record]] = field(default_factory=list)
     slot: int | None = None
+    moved_to: str = ""
+
+    def places(self) -> list[Home]:
+        """Return the directories that may still have its mounts and files."""
+        if not self.moved_to:
+            return [self.home]
+        moved = copy.copy(self.home)
+        moved.path = Path(self.moved_to)  # its name need not be valid for a cluster
+        return [self.home, moved]
 
     def namespaces(self) -> list[str]:
         return sorted(path.name for path in network.NETNS.glob(f"mk8s{self.slot}-{self.home.name}-*"))
@@ -54,18 +67,20 @@ class Orphan:
 
 
 def find() -> dict[str, Orphan]:
-    """Return the orphans that this user can remove, by the real path of their former directory."""
+    """Return the orphans that this user can remove, by the real path of the directory in which they started."""
     orphans: dict[str, Orphan] = {}
     if not system.LINUX:
         return orphans
-    for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
-        with contextlib.suppress(OSError, ClusterError):  # it has exited, or is another user's or program's
-            log = _DELETED_LOG.fullmatch(os.readlink(f"/proc/{pid}/fd/2"))
-            if log and not (home := Home.at(log["directory"])).exists() and _is_ours(pid):
-                orphan = orphans.setdefault(log["directory"], Orphan(home))
-                members = [pid, *system.children(pid)] if log["process"] == "supervisor" else [pid]
-                records = [pidfile.Record(member, pidfile.start_time(member)) for member in members]
-                orphan.processes += [(log["process"], record) for record in records if record.born]
+    for directory, processes in _processes_by_directory().items():
+        supervisors = (record.pid for name, record in processes if name == "supervisor")
+        first = os.path.realpath(next(filter(None, map(origin.supervised_directory, supervisors)), directory))
+        if os.path.exists(f"{first}/cluster.json"):  # another cluster has taken that place, and what is named after it
+            first = directory
+        with contextlib.suppress(ClusterError):  # no cluster has such a name
+            orphan = orphans.setdefault(first, Orphan(Home.at(first)))
+            orphan.processes += processes
+            if first != directory:
+                orphan.moved_to = directory
     for name, link in network.all_links().items() if has_root() else ():
         alias = link.get("ifalias", "")
         if not re.fullmatch(r"mk8s\d+", name) or not alias.startswith("/") or Path(alias, "cluster.json").exists():
@@ -73,9 +88,38 @@ def find() -> dict[str, Orphan]:
         directory = os.path.realpath(alias)
         if directory in orphans or alias not in origin.supervised_directories():  # else it was moved, and runs
             with contextlib.suppress(ClusterError):
-                processes = orphans[directory].processes if directory in orphans else []
-                orphans[directory] = Orphan(Home.at(alias), processes, int(name.removeprefix("mk8s")))
+                orphan = orphans.setdefault(directory, Orphan(Home.at(alias)))
+                orphan.home = Home.at(alias)  # the bridge's owner, as that spells it
+                orphan.slot = int(name.removeprefix("mk8s"))
     return orphans
+
+
+def of(home: Home) -> Orphan | None:
+    """Return the orphan that was started or deleted in a directory."""
+    directory = os.path.realpath(home.path)
+    return next((orphan for first, orphan in find().items() if directory in (first, orphan.moved_to)), None)
+
+
+def kill(orphan: Orphan) -> None:
+    """Kill an orphan's processes until none is left: the supervisor and its guard restart each other."""
+    for place in reversed(orphan.places()):
+        while processes := _processes_by_directory().get(os.path.realpath(place.path)):
+            for _, record in processes:
+                record.kill()
+            pidfile.await_killed({f"{name}/{record.pid}": record for name, record in processes})
+
+
+def _processes_by_directory() -> dict[str, list[tuple[str, pidfile.Record]]]:
+    processes: dict[str, list[tuple[str, pidfile.Record]]] = {}
+    for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
+        with contextlib.suppress(OSError):  # it has exited, or is another user's
+            log = _DELETED_LOG.fullmatch(os.readlink(f"/proc/{pid}/fd/2"))
+            if log and not Path(log["directory"], "cluster.json").exists() and _is_ours(pid):
+                for member in [pid, *system.children(pid)] if log["process"] == "supervisor" else [pid]:
+                    if born := pidfile.start_time(member):
+                        record = pidfile.Record(member, born)
+                        processes.setdefault(log["directory"], []).append((log["process"], record))
+    return processes
 
 
 def _is_ours(pid: int) -> bool:

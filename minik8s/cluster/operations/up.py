@@ -108,7 +108,7 @@ def _lacks_user_namespaces() -> bool:
 
 def _remove_predecessor(home: Home, progress: Progress) -> None:
     """Remove what still runs of a cluster that was deleted from this directory, which would use the new one's files."""
-    if not inventory.is_cluster(home) and os.path.realpath(home.path) in orphans.find():
+    if not inventory.is_cluster(home) and orphans.of(home):
         from minik8s.cluster.operations.down import remove_orphan
 
         remove_orphan(home, progress)

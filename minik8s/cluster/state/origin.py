@@ -110,12 +110,14 @@ def _identity(directory: "str | os.PathLike[str]") -> "tuple[bytes, int | None] 
 
 def supervised_directories() -> list[str]:
     """Return the directories of the clusters whose supervisor is running; none on a system without ``/proc``."""
-    directories = []
-    for pid in filter(str.isdecimal, _list("/proc")):
-        arguments = _read(f"/proc/{pid}/cmdline").rstrip(b"\0").split(b"\0")
-        if _SUPERVISOR_MODULES.intersection(arguments):
-            directories.append(os.fsdecode(arguments[-1]))
-    return directories
+    pids = map(int, filter(str.isdecimal, _list("/proc")))
+    return list(filter(None, map(supervised_directory, pids)))
+
+
+def supervised_directory(pid: int) -> str:
+    """Return the directory with which a supervisor or its guard was started; empty for any other process."""
+    arguments = _read(f"/proc/{pid}/cmdline").rstrip(b"\0").split(b"\0")
+    return os.fsdecode(arguments[-1]) if _SUPERVISOR_MODULES.intersection(arguments) else ""
 
 
 def _list(directory: str) -> list[str]:
