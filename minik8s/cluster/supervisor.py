@@ -238,7 +238,7 @@ class Supervisor:
         if record.command != entry.command and not adopt_running:
             log_line(f"{entry.name} (pid {record.pid}) runs with other flags: replacing it")
             record.kill(signal.SIGTERM)
-            _await_exit(record.pid, GRACE)
+            pidfile.await_exit({entry.name: record}, GRACE)
             record.kill()
             return
         try:
@@ -548,12 +548,6 @@ def _reap(entry: ManagedProcess) -> str:
     except ChildProcessError:
         return "ended"
     return f"exited with {code}" if code >= 0 else f"was killed by {signal.Signals(-code).name}"
-
-
-def _await_exit(pid: int, seconds: float) -> None:
-    """Wait up to ``seconds`` for a process to exit."""
-    with contextlib.suppress(ProcessLookupError), contextlib.closing(Handle(pid)) as handle:
-        handle.has_exited(seconds)
 
 
 def main(argv: list[str] | None = None) -> int:

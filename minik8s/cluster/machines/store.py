@@ -17,6 +17,9 @@ if TYPE_CHECKING:
     from minik8s.kubeclient import Client
 
 _TIMEOUT = 60.0
+#: A store refuses a new member until the others have been connected for some seconds.
+_ADD_ATTEMPTS = 30
+_RETRY_SECONDS = 1.0
 
 
 def client(home: Home, url: str) -> "Client":
@@ -89,3 +92,33 @@ async def remove(home: Home, store_url: str, node: str, peer_url: str = "") -> N
         for member in await _list_members(store):
             if member.get("name") == f"etcd-{node}" or member["peerURLs"] == [peer_url]:
                 await _member_call(store, "remove", ID=member["ID"])
+
+
+async def replace(home: Home, store_url: str, peer_url: str) -> dict[str, Any]:
+    """Remove the member at ``peer_url``, add it under a new ID, and return its IDs and peers. Repeating this is safe.
+
+    An emptied member that kept its ID could vote twice in one term.
+    """
+    from minik8s.kubeclient import ApiError, TransportError
+
+    try:
+        await remove(home, store_url, "", peer_url)
+        async with client(home, store_url) as store:
+            for attempts_left in reversed(range(_ADD_ATTEMPTS)):
+                try:
+                    response = await _member_call(store, "add", peerURLs=[peer_url])
+                    break
+                except ApiError:
+                    if not attempts_left:
+                        raise
+                await asyncio.sleep(_RETRY_SECONDS)
+    except (ApiError, TransportError) as error:
+        raise ClusterError(
+            f"cannot replace the member through {store_url}: {error}; that must be the client URL of a running "
+            "member, and a majority of the members must be up"
+        ) from None
+    return {
+        "member": int(response["member"]["ID"]),
+        "cluster": int(response["header"]["cluster_id"]),
+        "peers": {member["ID"]: member["peerURLs"] for member in response["members"]},
+    }

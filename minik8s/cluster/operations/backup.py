@@ -40,7 +40,6 @@ _MAX_HEADER_BYTES = 1 << 16
 _CHUNK_BYTES = 1 << 20
 #: What a killed command leaves in the cluster's directory.
 _SCRATCH = ".backup."
-_WAITING = "waiting for another mk8s command on this cluster to finish"
 
 
 # -- save --
@@ -48,7 +47,7 @@ _WAITING = "waiting for another mk8s command on this cluster to finish"
 
 def save(home: Home, file: Path, progress: Progress) -> None:
     """Save a stopped or running cluster to the new ``file``. Raises ClusterError if pods write to volumes meanwhile."""
-    with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
+    with failure.exclusively(home, progress.note):
         check_target(home, file)
         Inventory(home).require_data()
         _datadirs.finish_rebuild(home)
@@ -219,7 +218,7 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
 
     With ``replace``, an existing cluster is stopped and moved aside, but only once the backup has proved to be whole.
     """
-    with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
+    with failure.exclusively(home, progress.note):
         with _reading(file, verify=False) as (_, _, header):
             shape = header.get("compose")
         if shape:  # the saved cluster's data were in volumes, so there is no directory to rename

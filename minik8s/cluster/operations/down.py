@@ -46,7 +46,7 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
                 return remove_orphan(home, progress)
             faults.resume_all(home)
             return registry.provider_of(home).shut_down(progress, grace_period, purge=purge)
-        with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+        with failure.exclusively(home, progress.note):
             return take_down(home, progress, purge=purge, grace_period=grace_period)
 
 

@@ -18,7 +18,7 @@ from minik8s.cluster.operations import _relocation
 from minik8s.cluster.planning import joined
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import inventory
+from minik8s.cluster.state import failure, inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile, system
@@ -56,7 +56,7 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
             f"names like {options.node} are reserved for the first machine's nodes: choose another --node-name"
         )
     home = Home(options.name)
-    with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+    with failure.exclusively(home, progress.note):
         if home.exists():
             raise ClusterError(
                 f"this machine has a cluster {options.name} already: choose another --name, or mk8s down --purge"

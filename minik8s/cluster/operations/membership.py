@@ -49,11 +49,8 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     Raises ClusterError if the node does not exist, runs the control plane, or is on another host and Ready.
     """
     from minik8s.apimachinery import hollow, meta
-    from minik8s.kubeclient import Client, Config
 
-    async with Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-node") as client:
-        node_list = await client.resource("v1", "nodes").list()
-    nodes = {meta.name(obj): obj for obj in node_list["items"]}
+    nodes = {meta.name(obj): obj for obj in await _list(home, "nodes")}
     if node in nodes and hollow.LABEL in meta.labels(nodes[node]):
         raise ClusterError(
             f"{node} is a hollow node: set their number with mk8s up --name {home.name} --hollow-nodes N"
@@ -72,11 +69,14 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
 
 async def volumes(home: Home, node: str) -> list[str]:
     """List the claims whose PersistentVolumes are stored only on this node."""
+    return sorted(_claim(volume) for volume in await _list(home, "persistentvolumes") if _is_pinned_to(volume, node))
+
+
+async def _list(home: Home, resource: str) -> list[dict[str, Any]]:
     from minik8s.kubeclient import Client, Config
 
     async with Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-node") as client:
-        listed = await client.resource("v1", "persistentvolumes").list()
-    return sorted(_claim(volume) for volume in listed["items"] if _is_pinned_to(volume, node))
+        return list((await client.resource("v1", resource).list())["items"])
 
 
 def _is_pinned_to(volume: dict[str, Any], node: str) -> bool:

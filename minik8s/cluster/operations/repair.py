@@ -14,7 +14,8 @@ from pathlib import Path
 import orjson
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _datadirs, _livestore, _localize, _rejoin, snapshots
+from minik8s.cluster.machines import store
+from minik8s.cluster.operations import _datadirs, _livestore, _localize, snapshots
 from minik8s.cluster.operations._datadirs import Contents, DamagedStore
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN
@@ -28,7 +29,6 @@ _ROOT = "/registry/"
 _NOT_OBJECTS = ("/registry/masterleases/", "/registry/ranges/")
 #: The start of an object that is encrypted, or in protobuf.
 _OPAQUE = b"k8s"
-_WAITING = "waiting for another mk8s command on this cluster to finish"
 _LISTED_KEYS = 10
 _START_TIMEOUT = 120.0
 _POLL_INTERVAL = 0.1
@@ -260,7 +260,7 @@ def _require_directories(home: Home, spec: Spec) -> None:
 
 @contextlib.contextmanager
 def _locked(home: Home, progress: Progress) -> Iterator[Spec]:
-    with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
+    with failure.exclusively(home, progress.note):
         _datadirs.finish_rebuild(home)
         yield local_spec(home)
 
@@ -294,13 +294,13 @@ def _repair_through(home: Home, spec: Spec, client_url: str, progress: Progress)
         raise ClusterError("this machine has no store member")
     if not client_url.startswith("https://"):
         raise ClusterError(f"--from {client_url}: want the client URL of a member, such as https://192.0.2.2:2379")
-    with failure.explained(home), home.locked(lambda: progress.note(_WAITING)):
+    with failure.exclusively(home, progress.note):
         if original := origin.original(home.path):
             raise ClusterError(f"{home.path} is a copy of {original}, whose member this would remove")
         damaged = examine(home, spec).damaged
         for member, reason in damaged.items():
             progress.note(f"{member}: {reason}")
-            identity = asyncio.run(_rejoin.new_identity(home, client_url, peer_urls[member]))
+            identity = asyncio.run(store.replace(home, client_url, peer_urls[member]))
             with _store_stopped(home, [member]):
                 aside = _datadirs.reset_member(home, member, identity)
             progress.done(f"replaced {member}" + (f"; its previous data is kept in {aside}" if aside else ""))

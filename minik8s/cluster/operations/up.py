@@ -47,8 +47,7 @@ def up(options: UpOptions, progress: Progress) -> Result:
     new cluster's directory is kept only if its processes started, because their logs explain the failure.
     """
     home = Home(options.name, options.parent)
-    waiting = "waiting for another mk8s command on this cluster to finish"
-    with failure.explained(home), home.locked(lambda: progress.note(waiting)):
+    with failure.exclusively(home, progress.note):
         stored = Spec.load(home) if home.exists() else None
         if stored is None and not home.temporary:
             _remove_predecessor(home, progress)

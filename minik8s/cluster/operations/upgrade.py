@@ -16,7 +16,7 @@ from minik8s.cluster.operations.up import UpOptions, start
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
-from minik8s.cluster.state import disk, pidfile
+from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -25,7 +25,7 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
     """Replace every process of a running cluster with this version's. ``timeout`` is the longest wait for each, in
     seconds.
     """
-    with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+    with failure.exclusively(home, progress.note):
         provider = provider_of(home)
         if not provider.is_running():
             raise ClusterError(f"cluster {home.name} is not running: {provider.start_command} starts this version")

@@ -1,7 +1,7 @@
 """Turns whatever stopped ``up`` or ``down`` into one message that says what to do."""
 
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from minik8s.cluster import ClusterError
@@ -29,6 +29,13 @@ def explained(home: Home) -> Iterator[None]:
         raise ClusterError(f"{where}{error.strerror or error}") from error
     except subprocess.SubprocessError as error:
         raise ClusterError(str(error)) from error
+
+
+@contextmanager
+def exclusively(home: Home, note: Callable[[str], None]) -> Iterator[None]:
+    """Hold the cluster's lock during an :func:`explained` block. ``note`` prints why that takes a while."""
+    with explained(home), home.locked(lambda: note("waiting for another mk8s command on this cluster to finish")):
+        yield
 
 
 def disk_hint(home: Home) -> str:

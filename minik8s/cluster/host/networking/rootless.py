@@ -104,24 +104,19 @@ def inside(home: Home, work: Callable[[], T], *, member: int = 0) -> T:
 
 def inside_host_network(home: Home, work: Callable[[], T]) -> T:
     """Run ``work`` like :func:`inside`, but in the network namespace that holds the cluster's bridge."""
-
-    def enter_and_work() -> T:
-        enter_host()
-        return work()
-
-    return inside(home, enter_and_work)
+    return inside(home, lambda: _work_in_host(work))
 
 
 def in_host(work: Callable[[], T]) -> T:
     """Run ``work`` in a fork in the bridge's network namespace. The caller must already be in the cluster's user
     namespace.
     """
+    return _run_in_fork(lambda: _work_in_host(work))
 
-    def enter_and_work() -> T:
-        enter_host()
-        return work()
 
-    return _run_in_fork(enter_and_work)
+def _work_in_host(work: Callable[[], T]) -> T:
+    enter_host()
+    return work()
 
 
 def is_reached_outside(endpoint: str) -> bool:
@@ -229,8 +224,7 @@ def _enter(home: Home) -> None:
     folder = os.getcwd()
     # Kubelets come last, because they may be in a node's own mount namespace.
     for name in ("supervisor", "guard", "published", *home.processes_recorded()):
-        record = pidfile.load(home.run / f"{name}.pid")
-        if record and record.alive:
+        if record := pidfile.running(home, name):
             _join(record.pid)
             break
     else:
