@@ -1,6 +1,7 @@
 """The API server's entry point: ``python -m minik8s.apiserver --etcd-servers=... --cert-dir=...``."""
 
 import gc
+import os
 import sys
 
 from minik8s.apiserver import options
@@ -18,5 +19,6 @@ def main(argv: list[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
+    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")  # the search for them costs time and memory
     lazyimport.install()
     sys.exit(main())

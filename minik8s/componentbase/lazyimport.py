@@ -23,6 +23,13 @@ _UNUSED = {
     "uvicorn.main": "Server main run",  # take Server from uvicorn.server
     "logging.config": "",  # uvicorn's; it brings pickle and socketserver
     "configparser": "RawConfigParser",
+    "bz2": "",  # shutil imports these two only to see whether they exist
+    "lzma": "",
+    "calendar": "",  # email's, for parsing dates
+    "email.message": "",  # FastAPI's, for the bodies that it parses itself
+    "importlib.metadata": "entry_points",  # pydantic's, to find plugins; it brings zipfile
+    "mimetypes": "guess_type",
+    "http.cookies": "",
     "html": "escape",  # for HTML pages, which hardly anybody asks for
     "http.client": "",  # for Starlette's status phrases; it brings most of email
     # Starlette imports it wherever it happens to be installed, and no component reads a form.
