@@ -4,7 +4,8 @@ import asyncio
 import logging
 import os
 
-from minik8s.apiserver import bootstrap, capabilities
+from minik8s.apimachinery.validation import capabilities
+from minik8s.apiserver import bootstrap
 from minik8s.apiserver.app import App
 from minik8s.apiserver.build import build_context
 from minik8s.apiserver.context import Context

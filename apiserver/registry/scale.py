@@ -7,7 +7,7 @@ from minik8s.apimachinery.apply.scale import REPLICAS
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector, from_set
-from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
+from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
 
 _METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 

@@ -20,8 +20,8 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import schema_for
 from minik8s.apimachinery.schema.decoding import empty
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry import address_rules, objectmeta
-from minik8s.apiserver.registry.rules import Table
+from minik8s.apimachinery.validation import address_rules, objectmeta
+from minik8s.apimachinery.validation.rules import Table
 from minik8s.apiserver.registry.scale import Scaling
 
 

@@ -1,11 +1,9 @@
 """Decodes, defaults and validates static pod manifests. Upstream: ``pkg/kubelet/config/common.go``.
 
-The API server has not validated these pods, so every field that becomes a path or a name is checked here. The server
-applies its other rules to the mirror pod.
+No API server has seen these pods, so its rules are applied here.
 """
 
 import hashlib
-from collections.abc import Iterator
 from typing import Any
 
 import orjson
@@ -17,6 +15,8 @@ from minik8s.apimachinery.poddefaults import default_pod
 from minik8s.apimachinery.podresources import qos_class
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_yaml
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.pod_rules import validate_new_pod, validate_pod
 from minik8s.kubelet.references import references_of
 
 HASH = "kubernetes.io/config.hash"
@@ -40,6 +40,8 @@ def pods_of(text: bytes, source: str, location: str, node: str, now: str) -> lis
         value, _ = parse_yaml(text)
         if not isinstance(value, dict):
             raise ManifestError("couldn't parse as pod: not an object")
+        if value.get("apiVersion") != "v1":
+            raise ManifestError(f"couldn't parse as pod: its apiVersion is {value.get('apiVersion')!r}, not 'v1'")
         if source == "http" and value.get("kind") == "PodList":
             return [_static_pod(item, source, location, node, now) for item in _items(value)]
         if value.get("kind") != "Pod":
@@ -85,43 +87,19 @@ def _static_pod(value: Object, source: str, location: str, node: str, now: str) 
     tolerations = pod["spec"].get("tolerations") or []
     if source == "file" and _TOLERATE_NO_EXECUTE not in tolerations:
         pod["spec"]["tolerations"] = [*tolerations, _TOLERATE_NO_EXECUTE]
-    if problem := next(_validate(pod), None):
-        raise ManifestError(problem)
+    _validate(pod)
     scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None, "lastTransitionTime": now}
     pod["status"] = {"phase": "Pending", "qosClass": qos_class(pod["spec"]), "conditions": [scheduled]}
     return pod
 
 
-def _validate(pod: Object) -> Iterator[str]:
-    """Yield a message for each problem of a static pod."""
-    meta = pod["metadata"]
-    spec = pod["spec"]
-    yield from _invalid("metadata.name", meta["name"], names.dns1123_subdomain(meta["name"]))
-    yield from _invalid("metadata.namespace", meta["namespace"], names.dns1123_label(meta["namespace"]))
-    if not spec.get("containers"):
-        yield "invalid pod: spec.containers: Required value"
-    if spec.get("ephemeralContainers"):
-        yield "invalid pod: spec.ephemeralContainers: Forbidden: cannot be set on create"
-    yield from _validate_names(
-        "spec.containers", [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    )
-    yield from _validate_names("spec.volumes", spec.get("volumes") or [])
+def _validate(pod: Object) -> None:
     if resource := _referenced_resource(pod):
-        yield f"static pods may not reference {resource}"
-
-
-def _invalid(field: str, value: str, problems: list[str]) -> Iterator[str]:
-    yield from (f"invalid pod: {field}: Invalid value: {value!r}: {problem}" for problem in problems)
-
-
-def _validate_names(field: str, items: list[Object]) -> Iterator[str]:
-    seen = set()
-    for item in items:
-        name = item["name"]
-        yield from _invalid(f"{field}.name", name, names.dns1123_label(name))
-        if name in seen:
-            yield f"invalid pod: {field}.name: Duplicate value: {name!r}"
-        seen.add(name)
+        raise ManifestError(f"static pods may not reference {resource}")
+    errors = objectmeta.validate(pod["metadata"], True, lambda name, _: names.dns1123_subdomain(name))
+    errors += validate_pod(pod) + validate_new_pod(pod)
+    if errors:
+        raise ManifestError(f"invalid pod: {'; '.join(map(str, errors))}")
 
 
 def _referenced_resource(pod: Object) -> str:

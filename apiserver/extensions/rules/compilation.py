@@ -7,10 +7,10 @@ from minik8s.apimachinery.cel.schemas import Types
 from minik8s.apimachinery.errors import FieldError, Literal, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
+from minik8s.apimachinery.validation.rules import struct
 from minik8s.apiserver.extensions.rules.costs import Costs, elements
 from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode, evaluate_rules, has_rules
 from minik8s.apiserver.extensions.schema.reporting import limit_errors
-from minik8s.apiserver.registry.rules import struct
 
 
 def validate_rules(schema: Object, path: str) -> list[FieldError]:

@@ -11,9 +11,9 @@ from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode, definition
 from minik8s.apimachinery.schema.path import Path
+from minik8s.apimachinery.validation import objectmeta
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.reporting import literal
-from minik8s.apiserver.registry import objectmeta
 from minik8s.componentbase.preemption import checkpoint
 
 _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"

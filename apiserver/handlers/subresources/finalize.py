@@ -4,10 +4,10 @@ are empty.
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.validation import objectmeta
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import update as updating
-from minik8s.apiserver.registry import objectmeta
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 

@@ -18,8 +18,8 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.rules import Field, Items, Rule, Table
 
 _NO_SIDE_EFFECTS = ("None", "NoneOnDryRun")
 _SIDE_EFFECTS = ("None", "NoneOnDryRun", "Some", "Unknown")

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
+from minik8s.apimachinery.validation.objectmeta import keep_for_status
+from minik8s.apimachinery.validation.objectmeta import validate_update as validate_metadata_update
 from minik8s.apiserver.registry.kinds.admission_rules import validate_policy, validate_policy_binding, validate_webhooks
 from minik8s.apiserver.registry.kinds.conditions import validate_conditions
 from minik8s.apiserver.registry.kinds.mutation_rules import validate_mutating_binding, validate_mutating_policy
-from minik8s.apiserver.registry.objectmeta import keep_for_status
-from minik8s.apiserver.registry.objectmeta import validate_update as validate_metadata_update
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 # --- webhooks ---------------------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ from minik8s.apimachinery import errors, meta, names
 from minik8s.apimachinery.errors import FieldError, Literal
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry import objectmeta
+from minik8s.apimachinery.validation import objectmeta
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 AVAILABLE = "Available"

@@ -10,9 +10,9 @@ from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_val
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode, schema_of_kind
 from minik8s.apimachinery.table import Column
+from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
+from minik8s.apimachinery.validation.rules import Field, Items, Table
 from minik8s.apiserver.registry.kinds.templated import validate_non_negative
-from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
-from minik8s.apiserver.registry.rules import Field, Items, Table
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy, age
 
 _V1 = "autoscaling/v1"

@@ -8,7 +8,9 @@ from minik8s.apimachinery.meta import Object, condition_is_true
 from minik8s.apimachinery.poddefaults import default_template
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry import objectmeta
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE
+from minik8s.apimachinery.validation.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.kinds._job_status import validate_job_status
 from minik8s.apiserver.registry.kinds.job_rules import validate_job_spec
 from minik8s.apiserver.registry.kinds.templated import (
@@ -22,8 +24,6 @@ from minik8s.apiserver.registry.kinds.templated import (
     validate_non_negative,
 )
 from minik8s.apiserver.registry.kinds.workloads import Workload
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE
-from minik8s.apiserver.registry.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME
 
 _UID_LABEL = "batch.kubernetes.io/controller-uid"

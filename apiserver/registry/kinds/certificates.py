@@ -4,13 +4,13 @@ from minik8s.apimachinery.duration import human
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.kinds.certificate_rules import (
+from minik8s.apimachinery.validation.certificate_rules import (
     keep_decisions,
     stamp_conditions,
     validate_request,
     validate_request_update,
 )
-from minik8s.apiserver.registry.objectmeta import validate_update as validate_metadata_update
+from minik8s.apimachinery.validation.objectmeta import validate_update as validate_metadata_update
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 

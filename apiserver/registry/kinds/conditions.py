@@ -6,8 +6,8 @@ from math import inf
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, too_long
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.rules import Field, Table
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.rules import Field, Table
 
 _REASON = re.compile(r"[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?")
 _BAD_REASON = (

@@ -4,8 +4,8 @@ from math import inf
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
-from minik8s.apiserver.registry.rules import Field, Table
+from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
+from minik8s.apimachinery.validation.rules import Field, Table
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _SPEC = Table(

@@ -10,10 +10,10 @@ from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_val
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import JSONParseError, parse_json
 from minik8s.apimachinery.table import Cell, Column, at
-from minik8s.apiserver.registry.address_rules import validate_ip
-from minik8s.apiserver.registry.kinds.containers import PROTOCOLS
+from minik8s.apimachinery.validation.address_rules import validate_ip
+from minik8s.apimachinery.validation.containers import PROTOCOLS
+from minik8s.apimachinery.validation.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.kinds.service_rules import validate_external_ip
-from minik8s.apiserver.registry.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _MAX_DATA_BYTES = 1024 * 1024

@@ -16,10 +16,10 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.kinds.volumes import validate_csi_driver_name
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
-from minik8s.apiserver.registry.rules import Field, Table, unchanged
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE, NON_NEGATIVE
+from minik8s.apimachinery.validation.rules import Field, Table, unchanged
+from minik8s.apimachinery.validation.volumes import validate_csi_driver_name
 
 _MAX_METADATA = 256 * 1024
 _MAX_MESSAGE = 1024

@@ -7,7 +7,7 @@ from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column
-from minik8s.apiserver.registry import objectmeta
+from minik8s.apimachinery.validation import objectmeta
 from minik8s.apiserver.registry.strategy import NAME, Strategy
 from minik8s.componentbase.world import current_world
 

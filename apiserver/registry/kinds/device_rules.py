@@ -19,9 +19,9 @@ from minik8s.apimachinery.errors import (
     too_many,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.kinds.volumes import validate_csi_driver_name
-from minik8s.apiserver.registry.rules import Field, Rule, Table
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.rules import Field, Rule, Table
+from minik8s.apimachinery.validation.volumes import validate_csi_driver_name
 
 MAX_RESULTS = 32
 _MAX_SELECTORS = 32

@@ -7,7 +7,8 @@ from minik8s.apimachinery.errors import FieldError, too_many
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry import objectmeta
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.kinds.conditions import validate_conditions
 from minik8s.apiserver.registry.kinds.device_rules import (
     default_claim,
@@ -18,7 +19,6 @@ from minik8s.apiserver.registry.kinds.device_rules import (
     validate_taint_selector,
 )
 from minik8s.apiserver.registry.kinds.slice_rules import validate_claim_status, validate_slice, validate_slice_update
-from minik8s.apiserver.registry.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _MAX_CONDITIONS = 8

@@ -6,11 +6,11 @@ from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.kinds.containers import PROTOCOLS
+from minik8s.apimachinery.validation.containers import PROTOCOLS
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE, validate_labels
+from minik8s.apimachinery.validation.rules import Field, Table
 from minik8s.apiserver.registry.kinds.core import summarize_list, validate_endpoint_ip
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE, validate_labels
-from minik8s.apiserver.registry.rules import Field, Table
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _ADDRESS_TYPE = Table(Field("addressType", need=True, choices=("FQDN", "IPv4", "IPv6")))

@@ -13,8 +13,8 @@ from minik8s.apimachinery.errors import (
     required,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.rules import Field, Table, struct
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.rules import Field, Table, struct
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
 _SUBJECTS = {"Group": "group", "ServiceAccount": "serviceAccount", "User": "user"}

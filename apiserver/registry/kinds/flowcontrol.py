@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Cell, Column, at
+from minik8s.apimachinery.validation.objectmeta import keep_for_status
 from minik8s.apiserver.registry.kinds.flow_rules import (
     validate_flow_schema,
     validate_flow_status,
     validate_priority_level,
 )
-from minik8s.apiserver.registry.objectmeta import keep_for_status
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _DEFAULT_PRECEDENCE = 1000

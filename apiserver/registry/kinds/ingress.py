@@ -13,12 +13,12 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.address_rules import validate_ip
+from minik8s.apimachinery.validation.address_rules import validate_ip
+from minik8s.apimachinery.validation.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.kinds.autoscaling import REFERENCE
 from minik8s.apiserver.registry.kinds.job_rules import validate_domain_prefixed_path
 from minik8s.apiserver.registry.kinds.service import ingress_addresses
 from minik8s.apiserver.registry.kinds.service_rules import NOT_AN_ADDRESS, validate_host
-from minik8s.apiserver.registry.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _CLASS_ANNOTATION = "kubernetes.io/ingress.class"

@@ -17,10 +17,10 @@ from minik8s.apimachinery.errors import (
     too_many,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.kinds.pod_rules import validate_template
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.pod_rules import validate_template
+from minik8s.apimachinery.validation.rules import Field, Items, Table
 from minik8s.apiserver.registry.kinds.templated import validate_non_negative
-from minik8s.apiserver.registry.rules import Field, Items, Table
 
 _NON_NEGATIVE_FIELDS = (
     "parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished",

@@ -4,8 +4,8 @@ storage form.
 
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE, NON_NEGATIVE
 from minik8s.apiserver.registry.kinds.conditions import validate_conditions
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
 from minik8s.apiserver.registry.strategy import Strategy
 
 _EXCLUSIVE_CONDITIONS = (

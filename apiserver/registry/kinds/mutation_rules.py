@@ -5,8 +5,8 @@
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.validation.rules import Field, Items, Rule, Table
 from minik8s.apiserver.registry.kinds.admission_rules import MATCH_RESOURCES, POLICY, validate_param_ref
-from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
 
 #: DELETE is excluded: there is no object to mutate.
 _OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")

@@ -8,11 +8,11 @@ from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_val
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry import objectmeta
-from minik8s.apiserver.registry.address_rules import validate_cidr, validate_ip, warn_of_cidr
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.address_rules import validate_cidr, validate_ip, warn_of_cidr
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE
+from minik8s.apimachinery.validation.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.kinds.templated import selector_cell
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE
-from minik8s.apiserver.registry.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _DIRECTIONS = ("Ingress", "Egress")

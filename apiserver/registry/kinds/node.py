@@ -5,10 +5,10 @@ from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import round_resources
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.address_rules import validate_cidr
-from minik8s.apiserver.registry.kinds.resource_rules import validate_amount
-from minik8s.apiserver.registry.kinds.scheduling_rules import validate_taints
-from minik8s.apiserver.registry.rules import struct
+from minik8s.apimachinery.validation.address_rules import validate_cidr
+from minik8s.apimachinery.validation.resource_rules import validate_amount
+from minik8s.apimachinery.validation.rules import struct
+from minik8s.apimachinery.validation.scheduling_rules import validate_taints
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _ROLE_PREFIX = "node-role.kubernetes.io/"

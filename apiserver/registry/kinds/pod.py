@@ -9,9 +9,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import default_pod
 from minik8s.apimachinery.podresources import qos_class
 from minik8s.apimachinery.table import Column
-from minik8s.apiserver.registry import objectmeta
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.pod_rules import validate_new_pod, validate_pod
 from minik8s.apiserver.registry.kinds.pod_label_keys import merge_label_keys
-from minik8s.apiserver.registry.kinds.pod_rules import validate_new_pod, validate_pod
 from minik8s.apiserver.registry.kinds.pod_status import validate_pod_status
 from minik8s.apiserver.registry.kinds.pod_subresources import (
     bind,

@@ -4,9 +4,9 @@ from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.restarts import could_restart_all, restarts
-from minik8s.apiserver.registry.address_rules import validate_ip
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE
+from minik8s.apimachinery.validation.address_rules import validate_ip
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE
 
 _BUILT_IN_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 

@@ -6,10 +6,10 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import qos_class
-from minik8s.apiserver.registry import objectmeta
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.pod_annotations import MIRROR, validate_annotations_update
+from minik8s.apimachinery.validation.pod_rules import validate_pod
 from minik8s.apiserver.registry.kinds._diff import diff
-from minik8s.apiserver.registry.kinds.pod_annotations import MIRROR, validate_annotations_update
-from minik8s.apiserver.registry.kinds.pod_rules import validate_pod
 
 _RESIZABLE = ("cpu", "memory")
 

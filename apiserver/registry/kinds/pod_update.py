@@ -9,9 +9,9 @@ from typing import Any
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.validation.containers import validate_image_whitespace
+from minik8s.apimachinery.validation.pod_annotations import validate_annotations_update
 from minik8s.apiserver.registry.kinds._diff import diff
-from minik8s.apiserver.registry.kinds.containers import validate_image_whitespace
-from minik8s.apiserver.registry.kinds.pod_annotations import validate_annotations_update
 
 _MAX_INT32 = 0x7FFFFFFF
 _IMMUTABLE = (

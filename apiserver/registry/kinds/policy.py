@@ -5,14 +5,14 @@ from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_val
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
+from minik8s.apimachinery.validation.objectmeta import validate_labels
+from minik8s.apimachinery.validation.objectmeta import validate_update as validate_metadata_update
+from minik8s.apimachinery.validation.resource_rules import validate_resources
+from minik8s.apimachinery.validation.rules import Field, Table, unchanged
+from minik8s.apimachinery.validation.scheduling_rules import validate_tolerations
 from minik8s.apiserver.registry.kinds.conditions import validate_conditions
-from minik8s.apiserver.registry.kinds.resource_rules import validate_resources
 from minik8s.apiserver.registry.kinds.rolling import validate_at_most_100_percent, validate_int_or_percent
-from minik8s.apiserver.registry.kinds.scheduling_rules import validate_tolerations
 from minik8s.apiserver.registry.kinds.templated import validate_non_negative
-from minik8s.apiserver.registry.objectmeta import validate_labels
-from minik8s.apiserver.registry.objectmeta import validate_update as validate_metadata_update
-from minik8s.apiserver.registry.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _HIGHEST_USER_PRIORITY = 1_000_000_000

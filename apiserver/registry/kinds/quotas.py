@@ -5,7 +5,8 @@ from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import round_resources
 from minik8s.apimachinery.table import Cell, Column, at
-from minik8s.apiserver.registry.kinds.resource_rules import (
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE
+from minik8s.apimachinery.validation.resource_rules import (
     QUOTA_NAMES,
     overcommits,
     validate_amount,
@@ -13,7 +14,6 @@ from minik8s.apiserver.registry.kinds.resource_rules import (
     validate_quota_resource_name,
     validate_resource_name,
 )
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _SCOPES = frozenset({

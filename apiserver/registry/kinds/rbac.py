@@ -5,7 +5,7 @@ from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Cell, Column, at
-from minik8s.apiserver.registry.rules import struct
+from minik8s.apimachinery.validation.rules import struct
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _GROUP = "rbac.authorization.k8s.io"

@@ -3,7 +3,7 @@
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
+from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
 
 
 def validate_int_or_percent(value: int | str | None, path: str) -> list[FieldError]:

@@ -12,8 +12,8 @@ from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry import objectmeta
-from minik8s.apiserver.registry.address_rules import warn_of_cidr, warn_of_ip
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.address_rules import warn_of_cidr, warn_of_ip
 from minik8s.apiserver.registry.kinds import service_families, service_rules
 from minik8s.apiserver.registry.kinds.service_rules import (
     externally_accessible,

@@ -12,11 +12,11 @@ from minik8s.apimachinery.errors import (
     required,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.address_rules import validate_cidr, validate_ip
-from minik8s.apiserver.registry.kinds.containers import PROTOCOLS
-from minik8s.apiserver.registry.kinds.probes import validate_port_or_name
-from minik8s.apiserver.registry.objectmeta import validate_labels
-from minik8s.apiserver.registry.rules import Field, Items, Table, struct
+from minik8s.apimachinery.validation.address_rules import validate_cidr, validate_ip
+from minik8s.apimachinery.validation.containers import PROTOCOLS
+from minik8s.apimachinery.validation.objectmeta import validate_labels
+from minik8s.apimachinery.validation.probes import validate_port_or_name
+from minik8s.apimachinery.validation.rules import Field, Items, Table, struct
 
 _TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 _SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"

@@ -15,6 +15,10 @@ from minik8s.apimachinery.errors import (
     too_many,
 )
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE
+from minik8s.apimachinery.validation.rules import Field, Table, unchanged
+from minik8s.apimachinery.validation.scheduling_rules import validate_node_selector
+from minik8s.apimachinery.validation.volumes import validate_csi_driver_name
 from minik8s.apiserver.registry.kinds.conditions import validate_conditions
 from minik8s.apiserver.registry.kinds.device_rules import (
     MAX_RESULTS,
@@ -30,10 +34,6 @@ from minik8s.apiserver.registry.kinds.device_rules import (
     validate_taint,
     validate_tolerations,
 )
-from minik8s.apiserver.registry.kinds.scheduling_rules import validate_node_selector
-from minik8s.apiserver.registry.kinds.volumes import validate_csi_driver_name
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE
-from minik8s.apiserver.registry.rules import Field, Table, unchanged
 
 _MAX_DEVICES = 128
 _MAX_DEVICES_WITH_EXTRAS = 64

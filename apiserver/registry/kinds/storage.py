@@ -13,6 +13,22 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.apimachinery.poddefaults import round_resources
 from minik8s.apimachinery.table import Cell, Column, at
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE, keep_for_status
+from minik8s.apimachinery.validation.pvc_rules import (
+    VOLUME_MODES,
+    normalize_data_sources,
+    validate_access_modes,
+    validate_claim_spec,
+)
+from minik8s.apimachinery.validation.rules import Field, Table, unchanged
+from minik8s.apimachinery.validation.scheduling_rules import validate_node_selector
+from minik8s.apimachinery.validation.volumes import (
+    ONE_TYPE,
+    SOURCES,
+    validate_csi_driver_name,
+    validate_no_backsteps,
+    validate_source,
+)
 from minik8s.apiserver.registry.kinds._diff import diff
 from minik8s.apiserver.registry.kinds.csi_rules import (
     validate_attachment,
@@ -24,23 +40,7 @@ from minik8s.apiserver.registry.kinds.csi_rules import (
     validate_driver_update,
     validate_new_attachment,
 )
-from minik8s.apiserver.registry.kinds.pvc_rules import (
-    VOLUME_MODES,
-    normalize_data_sources,
-    validate_access_modes,
-    validate_claim_spec,
-)
-from minik8s.apiserver.registry.kinds.scheduling_rules import validate_node_selector
 from minik8s.apiserver.registry.kinds.storage_class_rules import validate_parameters, validate_topologies
-from minik8s.apiserver.registry.kinds.volumes import (
-    ONE_TYPE,
-    SOURCES,
-    validate_csi_driver_name,
-    validate_no_backsteps,
-    validate_source,
-)
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE, keep_for_status
-from minik8s.apiserver.registry.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _SHORT_MODES = (

@@ -3,7 +3,7 @@
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_long
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.duplicates import repeated
+from minik8s.apimachinery.validation.duplicates import repeated
 
 _MAX_PARAMETERS = 512
 _MAX_PARAMETERS_SIZE = 256 * 1024

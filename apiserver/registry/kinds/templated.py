@@ -12,8 +12,8 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import SelectorError, from_label_selector, validate_label_selector
 from minik8s.apimachinery.table import Cell, Column, at
-from minik8s.apiserver.registry.kinds.pod_rules import validate_template
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE, NON_NEGATIVE
+from minik8s.apimachinery.validation.pod_rules import validate_template
 
 
 def each_container(field: str, template: str = "spec.template") -> Cell:

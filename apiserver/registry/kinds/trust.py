@@ -3,19 +3,19 @@
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry import objectmeta
-from minik8s.apiserver.registry.kinds.certificate_rules import (
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.certificate_rules import (
     bundle_name_problems,
     stamp_transition_times,
     validate_signer_name,
 )
+from minik8s.apimachinery.validation.rules import unchanged
 from minik8s.apiserver.registry.kinds.templated import labels_cell
 from minik8s.apiserver.registry.kinds.trust_rules import (
     validate_bundle,
     validate_pod_request,
     validate_pod_request_status,
 )
-from minik8s.apiserver.registry.rules import unchanged
 from minik8s.apiserver.registry.strategy import NAME, Strategy
 
 _DAY = 24 * 3600

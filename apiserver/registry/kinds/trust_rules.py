@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.errors import OMITTED, FieldError, invalid_value, not_supported, required, too_long
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.certificate_rules import (
+from minik8s.apimachinery.validation.certificate_rules import (
     Block,
     max_lifetime,
     pem_blocks,

@@ -13,9 +13,11 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import default_template
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.kinds.pod_rules import validate_pod_spec, validate_template, validate_template_metadata
+from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
+from minik8s.apimachinery.validation.pod_rules import validate_pod_spec, validate_template, validate_template_metadata
+from minik8s.apimachinery.validation.pvc_rules import validate_claim_spec
+from minik8s.apimachinery.validation.rules import struct, unchanged
 from minik8s.apiserver.registry.kinds.pod_warnings import name_warnings, pod_warnings
-from minik8s.apiserver.registry.kinds.pvc_rules import validate_claim_spec
 from minik8s.apiserver.registry.kinds.rolling import (
     validate_rolling_daemon_set,
     validate_rolling_stateful_set,
@@ -39,8 +41,6 @@ from minik8s.apiserver.registry.kinds.workload_status import (
     validate_available_replicas,
     validate_collision_count,
 )
-from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
-from minik8s.apiserver.registry.rules import struct, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 

@@ -13,28 +13,28 @@ from minik8s.apimachinery.errors import (
     too_long,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry import objectmeta
-from minik8s.apiserver.registry.address_rules import validate_ip
-from minik8s.apiserver.registry.kinds.containers import (
+from minik8s.apimachinery.validation import objectmeta
+from minik8s.apimachinery.validation.address_rules import validate_ip
+from minik8s.apimachinery.validation.containers import (
     validate_containers,
     validate_ephemeral_containers,
     validate_image_whitespace,
 )
-from minik8s.apiserver.registry.kinds.pod_annotations import validate_annotations, validate_profile_annotations
-from minik8s.apiserver.registry.kinds.resource_rules import validate_pod_resources, validate_resources
-from minik8s.apiserver.registry.kinds.scheduling_rules import (
+from minik8s.apimachinery.validation.pod_annotations import validate_annotations, validate_profile_annotations
+from minik8s.apimachinery.validation.resource_rules import validate_pod_resources, validate_resources
+from minik8s.apimachinery.validation.rules import Field, Items, Table
+from minik8s.apimachinery.validation.scheduling_rules import (
     validate_affinity,
     validate_tolerations,
     validate_topology_spread,
 )
-from minik8s.apiserver.registry.kinds.security import (
+from minik8s.apimachinery.validation.security import (
     validate_host_process,
     validate_host_users,
     validate_os,
     validate_pod_security,
 )
-from minik8s.apiserver.registry.kinds.volumes import validate_volumes
-from minik8s.apiserver.registry.rules import Field, Items, Table
+from minik8s.apimachinery.validation.volumes import validate_volumes
 
 _PREEMPTION = ("PreemptLowerPriority", "Never")
 _MAX_INT32 = 0x7FFFFFFF

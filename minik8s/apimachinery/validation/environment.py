@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from minik8s.apimachinery import names, quantity
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.rules import Field, Table
+from minik8s.apimachinery.validation.rules import Field, Table
 
 ENV_FIELDS = (
     "metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName", "spec.serviceAccountName", "status.hostIP",

@@ -26,7 +26,7 @@ from minik8s.apimachinery.errors import (
     required,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE
+from minik8s.apimachinery.validation.objectmeta import IMMUTABLE
 from minik8s.componentbase.preemption import checkpoint
 
 Rule = Callable[[Any, str], list[FieldError]]

@@ -16,12 +16,12 @@ from minik8s.apimachinery.errors import (
     too_many,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.environment import ENV_VARIABLE, validate_env_from
-from minik8s.apiserver.registry.kinds.mounts import Volumes, validate_devices, validate_mounts
-from minik8s.apiserver.registry.kinds.probes import PROBES, validate_lifecycle, validate_probes
-from minik8s.apiserver.registry.kinds.resource_rules import validate_resources
-from minik8s.apiserver.registry.kinds.security import validate_container_security
-from minik8s.apiserver.registry.rules import Field, Items, Table
+from minik8s.apimachinery.validation.environment import ENV_VARIABLE, validate_env_from
+from minik8s.apimachinery.validation.mounts import Volumes, validate_devices, validate_mounts
+from minik8s.apimachinery.validation.probes import PROBES, validate_lifecycle, validate_probes
+from minik8s.apimachinery.validation.resource_rules import validate_resources
+from minik8s.apimachinery.validation.rules import Field, Items, Table
+from minik8s.apimachinery.validation.security import validate_container_security
 from minik8s.componentbase.preemption import checkpoint
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")

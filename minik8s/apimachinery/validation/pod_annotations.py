@@ -2,8 +2,8 @@
 
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, quote
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.security import containers_with_path
-from minik8s.apiserver.registry.kinds.volumes import validate_local_path
+from minik8s.apimachinery.validation.security import containers_with_path
+from minik8s.apimachinery.validation.volumes import validate_local_path
 
 Annotations = dict[str, str]
 

@@ -4,8 +4,8 @@ from minik8s.apimachinery import names, quantity
 from minik8s.apimachinery.errors import FieldError, Literal, forbidden_field, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
-from minik8s.apiserver.registry.objectmeta import validate_annotations, validate_labels
-from minik8s.apiserver.registry.rules import Field, Table
+from minik8s.apimachinery.validation.objectmeta import validate_annotations, validate_labels
+from minik8s.apimachinery.validation.rules import Field, Table
 
 _ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 _LEGACY_SOURCES = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))

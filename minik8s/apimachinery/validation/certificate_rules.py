@@ -20,8 +20,8 @@ from minik8s.apimachinery.errors import (
     too_long,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.objectmeta import validate_annotations
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.objectmeta import validate_annotations
 
 _USAGES = (
     "any", "cert sign", "client auth", "code signing", "content commitment", "crl sign", "data encipherment",

@@ -14,8 +14,8 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
-from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.rules import Field, Table, struct
+from minik8s.apimachinery.validation.duplicates import repeated
+from minik8s.apimachinery.validation.rules import Field, Table, struct
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 # --- affinity ---------------------------------------------------------------------------------------------------

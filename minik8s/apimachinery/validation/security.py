@@ -14,8 +14,8 @@ from minik8s.apimachinery.errors import (
     too_long,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver import capabilities
-from minik8s.apiserver.registry.kinds.volumes import validate_local_path
+from minik8s.apimachinery.validation import capabilities
+from minik8s.apimachinery.validation.volumes import validate_local_path
 
 _MAX_ID = 0x7FFFFFFF
 _MAX_SYSCTL_LENGTH = 253

@@ -14,7 +14,7 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resourcequota import is_extended, is_native
-from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
+from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
 
 _COMPUTE = ("cpu", "memory", "ephemeral-storage")
 _COUNTED = (

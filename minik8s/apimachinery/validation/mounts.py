@@ -9,7 +9,7 @@ from minik8s.apimachinery.errors import (
     required,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.volumes import has_backsteps, validate_local_path
+from minik8s.apimachinery.validation.volumes import has_backsteps, validate_local_path
 
 Volumes = dict[str, Object]
 

@@ -15,14 +15,14 @@ from minik8s.apimachinery.errors import (
     too_long,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.environment import validate_field_ref, validate_resource_field_ref
-from minik8s.apiserver.registry.kinds.pvc_rules import validate_claim_template
-from minik8s.apiserver.registry.kinds.trust_projections import (
+from minik8s.apimachinery.validation.environment import validate_field_ref, validate_resource_field_ref
+from minik8s.apimachinery.validation.pvc_rules import validate_claim_template
+from minik8s.apimachinery.validation.rules import Field, Items, Rule, Table
+from minik8s.apimachinery.validation.trust_projections import (
     TRUST_FILES,
     validate_pod_certificate,
     validate_trust_bundle,
 )
-from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
 
 #: In upstream's order: if a volume has several sources, the first is validated and the others are rejected.
 SOURCES = (

@@ -3,13 +3,13 @@
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
-from minik8s.apiserver.registry.kinds.certificate_rules import (
+from minik8s.apimachinery.validation.certificate_rules import (
     bundle_name_problems,
     max_lifetime,
     validate_signer_name,
     validate_user_annotations,
 )
-from minik8s.apiserver.registry.rules import Field, Table
+from minik8s.apimachinery.validation.rules import Field, Table
 
 _MIN_EXPIRATION_SECONDS = 3600
 #: The fields of each source that name its files; at least one must be set.

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, forbidden_field
-from minik8s.apiserver.registry.rules import Field, Items, Table
+from minik8s.apimachinery.validation.rules import Field, Items, Table
 
 
 def odd(holder: dict[str, Any], path: str) -> list[FieldError]:

@@ -3,8 +3,8 @@
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
-from minik8s.apiserver.registry.rules import Field, Table
+from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
+from minik8s.apimachinery.validation.rules import Field, Table
 
 _PROBE_HANDLERS = ("exec", "httpGet", "tcpSocket", "grpc")
 _HOOK_HANDLERS = ("exec", "httpGet", "tcpSocket", "sleep")
