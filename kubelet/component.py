@@ -23,7 +23,7 @@ from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubelet import _containerized, admission
+from minik8s.kubelet import _containerized, _nodeview, admission
 from minik8s.kubelet._containerized import desktop, rootdir
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
@@ -234,11 +234,12 @@ class Kubelet:
 
     def _new_settings(self) -> NodeSettings:
         options = self.options
+        resolv_conf = options.resolv_conf and str(_nodeview.find(options.resolv_conf))
         settings = NodeSettings(
             name=options.node_name,
             ips=options.node_ips,
             layout=self.layout,
-            dns=ClusterDns(tuple(options.cluster_dns), options.cluster_domain, options.resolv_conf),
+            dns=ClusterDns(tuple(options.cluster_dns), options.cluster_domain, resolv_conf),
             memory_capacity=self.machine.memory,
             allocatable=status.allocatable(self.machine, options.max_pods),
             pids_limit=max(options.pod_max_pids, 0),
@@ -519,12 +520,15 @@ async def run(options: Options, world: World = MACHINE) -> int:
 
     enter(world)
     config = Config.load(options.kubeconfig)
+    mounts = {mount.inside: mount.outside for mount in options.node_mounts}
+    _nodeview.configure(mounts, Path(options.root_dir).resolve())
     if _containerized.is_enabled():
         try:
             rootdir.share(Path(options.root_dir))
         except OSError as error:
             log.error("cannot share the root directory with the container engine: %s", error)
             return 1
+    cni_bin_dirs = tuple(str(_nodeview.find(directory)) for directory in options.cni_bin_dir)
     runtime, images = connect(
         options.runtime_endpoint,
         node_name=options.node_name,
@@ -533,7 +537,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
         image_dir=options.image_dir,
         pod_infra_container_image=options.pod_infra_container_image,
         log_limits=LogLimits(options.log_max_size, options.log_max_files),
-        cni=Plugins(options.cni_conf_dir, options.cni_bin_dir) if options.cni_conf_dir else None,
+        cni=Plugins(options.cni_conf_dir, cni_bin_dirs) if options.cni_conf_dir else None,
     )
     if options.runtime_endpoint.startswith("native"):
         images = loopback_registry.around(images, options.machine_registries)

@@ -72,7 +72,12 @@ NO_EFFECT = {
     "experimental-enable-lease-checkpoint",
     "experimental-stop-grpc-service-on-defrag",
     "enable-pprof",
+    "raft-read-timeout",
+    "raft-write-timeout",
+    *(f"distributed-tracing-{name}" for name in ("address", "instance-id", "sampling-rate", "service-name")),
 }
+_DISCOVERY = """cacert cert dial-timeout endpoints insecure-skip-tls-verify insecure-transport keepalive-time
+keepalive-timeout key password request-timeout token user"""
 # The accepted values of each restricted flag, and the reason.
 ONLY: dict[str, tuple[tuple[str, ...], str]] = {
     "wal-dir": (
@@ -127,6 +132,9 @@ ONLY: dict[str, tuple[tuple[str, ...], str]] = {
     "experimental-local-address": (_OFF, "peers are dialled from whatever address the system chooses"),
     "experimental-max-learners": (("1",), "one learner at a time"),
     "max-learners": (("1",), "one learner at a time"),
+    "enable-distributed-tracing": (_OFF, "there is no tracing"),
+    "listen-client-http-urls": (_OFF, "--listen-client-urls serves both gRPC and HTTP"),
+    **{f"discovery-{name}": (_OFF, "there is no discovery") for name in _DISCOVERY.split()},
     "exit-on-discovery-failure": (_OFF, "there is no discovery"),
 }
 _SECTIONS = {"client-transport-security": "", "peer-transport-security": "peer-"}

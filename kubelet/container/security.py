@@ -4,6 +4,7 @@ from functools import cache
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.container.spec import full_name
@@ -81,7 +82,7 @@ def _seccomp(profile: Object, profiles: Path) -> str:
     name = profile.get("localhostProfile") or ""
     if not name or name.startswith("/") or ".." in name.split("/"):
         raise config_error(f"localhostProfile {name!r} must be a path below {profiles}")
-    return f"localhost/{profiles / name}"
+    return f"localhost/{_nodeview.find(profiles / name)}"
 
 
 def _apparmor(profile: Object | None) -> str:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.componentbase.formats import reader
+from minik8s.kubelet import _nodeview
 from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.cri.api import ContainerConfig, Device, Mount, RuntimeServiceError
 
@@ -79,8 +80,9 @@ def _specs(folder: Path) -> Iterator[Any]:
     """Yield the valid spec files of a directory, and log the others."""
     try:
         with on_host():
-            _check_ownership(folder.stat())
-            paths = sorted(path for path in folder.iterdir() if path.suffix in (".json", ".yaml"))
+            if (source := _nodeview.find(folder)).exists():
+                _check_ownership(source.stat())
+            paths = [path for name, path in _nodeview.files(folder).items() if name.endswith((".json", ".yaml"))]
     except FileNotFoundError:
         return
     except (OSError, _InvalidSpec) as error:

@@ -5,6 +5,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.kubelet import _nodeview
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import RuntimeServiceError
 
@@ -14,7 +15,7 @@ _PROFILE_SIZE = 1 << 20  # Docker's default profile has 15 kB
 def of_host(path: str) -> str:
     """Return a host file's contents, or "" if it is missing. Pods get a copy, since they may write to it."""
     try:
-        return Path(path).read_text(errors="surrogateescape")
+        return _nodeview.find(path).read_text(errors="surrogateescape")
     except FileNotFoundError:
         return ""
 

@@ -18,6 +18,7 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.auth import truststore
+from minik8s.kubelet import _nodeview
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.images import _logins
 from minik8s.kubelet.images.reference import Reference
@@ -47,6 +48,11 @@ class Endpoint:
             context = truststore.client_context()
         except OSError as error:
             raise RuntimeServiceError(str(error)) from None
+        for mounted in _mounted_authorities():
+            try:
+                context.load_verify_locations(mounted)
+            except OSError as error:  # as in Go, the folder may hold other files
+                log.debug("%s is not a CA certificate: %s", mounted, error)
         if not self.verify:
             context.check_hostname = False
             context.verify_mode = ssl.CERT_NONE
@@ -66,9 +72,15 @@ def servers(reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
     for root in CERTIFICATES:
         for name in _folders(reference.registry):
             folder = Path(os.path.expanduser(root), name)
-            if folder.is_dir():
+            if _nodeview.find(folder).is_dir() or _nodeview.mounted_files(folder):
                 return _read_host_directory(folder, reference)
+    if _mounted_authorities() and not reference.local:
+        return [], Endpoint(f"https://{reference.host}/v2")
     return [], None
+
+
+def _mounted_authorities() -> list[Path]:
+    return [file for folder in truststore.FOLDERS for file in _nodeview.mounted_files(folder).values()]
 
 
 def _folders(registry: str) -> Iterator[str]:
@@ -82,7 +94,7 @@ def _folders(registry: str) -> Iterator[str]:
 def _read_host_directory(folder: Path, reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
     """Return the mirrors and the registry's endpoint from ``hosts.toml``, or else from the folder's certificates."""
     try:
-        text = (folder / "hosts.toml").read_text()
+        text = _nodeview.find(folder / "hosts.toml").read_text()
     except FileNotFoundError:
         return [], _certificates(folder, reference)
     try:
@@ -114,11 +126,15 @@ def _endpoint(url: str, table: dict[str, Any], folder: Path, *, mirror: bool) ->
     return Endpoint(
         url,
         mirror,
-        tuple(str(folder / file) for file in authorities),
-        tuple((str(folder / pair[0]), str(folder / pair[1]) if len(pair) > 1 else None) for pair in pairs),
+        tuple(_path(folder, file) for file in authorities),
+        tuple((_path(folder, pair[0]), _path(folder, pair[1]) if len(pair) > 1 else None) for pair in pairs),
         not table.get("skip_verify", False),
         headers,
     )
+
+
+def _path(folder: Path, name: str) -> str:
+    return str(_nodeview.find(folder / name))
 
 
 def _as_list(value: Any) -> Any:
@@ -128,8 +144,10 @@ def _as_list(value: Any) -> Any:
 
 def _certificates(folder: Path, reference: Reference) -> Endpoint:
     """Build an endpoint from a Docker-style certificate directory."""
-    authorities = tuple(str(file) for file in sorted(folder.glob("*.crt")))
-    client = tuple((str(file), str(file.with_suffix(".key"))) for file in sorted(folder.glob("*.cert")))
+    files = _nodeview.files(folder)
+    authorities = tuple(str(file) for name, file in files.items() if name.endswith(".crt"))
+    stems = [name.removesuffix(".cert") for name in files if name.endswith(".cert")]
+    client = tuple((_path(folder, f"{stem}.cert"), _path(folder, f"{stem}.key")) for stem in stems)
     return Endpoint(f"https://{reference.host}/v2", authorities=authorities, client=client)
 
 

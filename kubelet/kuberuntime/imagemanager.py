@@ -14,6 +14,7 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import current_world
+from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import failures
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.api import Image, ImageService, RuntimeServiceError
@@ -65,6 +66,19 @@ def _auths(secret: Object) -> dict[str, Any]:
     except (ValueError, AttributeError):
         return {}
     return auths if isinstance(auths, dict) else {}
+
+
+def _node_auths() -> dict[str, Any]:
+    """Return the ``auths`` map of the node's first usable login file, such as ``/var/lib/kubelet/config.json``."""
+    for path in _nodeview.login_files():
+        try:
+            config = orjson.loads(path.read_bytes())
+            return dict(config.get("auths", config))
+        except FileNotFoundError:
+            continue
+        except (OSError, ValueError, AttributeError, TypeError) as error:
+            log.warning("%s has no usable logins: %s", path, error)
+    return {}
 
 
 def policy_of(container: Object) -> str:
@@ -122,7 +136,8 @@ class ImageManager:
             record_event("Normal", "BackOff", message)
             raise ContainerFailure(failures.IMAGE_PULL_BACKOFF, f"{message}: {failures.IMAGE_PULL}: {last_error}", wait)
         async with self._reporting(name, on_progress):
-            return await self._pull(name, key, _candidates(name, secrets), record_event)
+            logins = _candidates(name, secrets) + keyring.lookup([_node_auths()], check_name(name))
+            return await self._pull(name, key, logins, record_event)
 
     @asynccontextmanager
     async def _reporting(self, name: str, on_progress: OnProgress | None) -> AsyncIterator[None]:

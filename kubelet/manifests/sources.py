@@ -6,6 +6,8 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
+from minik8s.kubelet import _nodeview
+
 log = logging.getLogger(__name__)
 
 MAX_BYTES = 10 << 20  # upstream's limit for one manifest
@@ -20,6 +22,16 @@ class Unreadable(Exception):
 def from_path(path: Path) -> dict[str, bytes]:
     """Return manifest contents by file name. A missing path gives none; unreadable files are logged and skipped."""
     files = sorted(p for p in path.iterdir() if not p.name.startswith(".")) if path.is_dir() else [path]
+    return _read_all(files)
+
+
+def from_mounts(path: str) -> dict[str, bytes]:
+    """Return the manifests that the node's ``extraMounts`` put into ``path``, or into kubeadm's directory."""
+    files = _nodeview.mounted_files("/etc/kubernetes/manifests") | _nodeview.mounted_files(path)
+    return _read_all(files[name] for name in sorted(files) if not name.startswith("."))
+
+
+def _read_all(files: Iterable[Path]) -> dict[str, bytes]:
     manifests = {}
     for file in files:
         if file.is_dir() or not file.exists():

@@ -8,11 +8,11 @@ import asyncio
 import builtins
 import logging
 from collections.abc import Callable, Coroutine, Mapping
-from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
+from minik8s.kubelet import _nodeview
 from minik8s.kubelet.inotify import SETTLED, Watcher
 from minik8s.kubelet.manifests import sources
 from minik8s.kubelet.manifests.sources import Unreadable
@@ -127,13 +127,13 @@ class StaticPods:
 
     async def _follow_path(self) -> None:
         """Reread the manifest path whenever it changes, and periodically, until cancelled."""
-        path = Path(self._options.pod_manifest_path)
+        path = _nodeview.find(self._options.pod_manifest_path)
         previous = None
         while True:
             # Watch before reading, so that no change is missed.
             watcher = Watcher(path / "any" if path.is_dir() else path, SETTLED)
             try:
-                texts = sources.from_path(path)
+                texts = sources.from_path(path) | sources.from_mounts(self._options.pod_manifest_path)
                 if texts != previous:
                     self.set_manifests("file", texts)
                     previous = texts

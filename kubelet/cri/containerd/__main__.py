@@ -20,6 +20,7 @@ def main(argv: list[str] | None = None) -> int:
     target.add_argument("--endpoint", help="with --purge: the socket of another one, which goes on")
     parser.add_argument("--metrics-address", default="", help="where it serves /v1/metrics")
     parser.add_argument("--upstream-kubelet", action="store_true", help="serve one node, whose kubelet is upstream's")
+    parser.add_argument("--registry-hosts", default="", help="directory to read instead of /etc/containerd/certs.d")
     parser.add_argument("--root-dir", help="with --purge: the kubelet's --root-dir")
     parser.add_argument(
         "--purge", action="store_true", help="end and remove a node's containers; that of --home has ended"
@@ -34,7 +35,13 @@ def main(argv: list[str] | None = None) -> int:
         parser.error("--endpoint is for --purge")
     paths = settings.ContainerdPaths(options.home.absolute())
     try:
-        settings.write(paths, options.metrics_address, rootless=bool(other_users()), agent=options.upstream_kubelet)
+        settings.write(
+            paths,
+            options.metrics_address,
+            rootless=bool(other_users()),
+            agent=options.upstream_kubelet,
+            hosts=options.registry_hosts,
+        )
         if other_users():
             from minik8s.kubelet.cri.containerd import rootless
 

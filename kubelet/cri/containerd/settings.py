@@ -67,7 +67,7 @@ class ContainerdPaths:
         return self.home / "root" / "io.containerd.content.v1.content" / "blobs" / digest.replace(":", "/")
 
 
-def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False) -> str:
+def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False, hosts: str = "") -> str:
     """Return the text of containerd's ``config.toml``. ``metrics`` is the address on which containerd serves metrics.
 
     It uses config version 2, the only one that every containerd from 1.6 to 2.x reads. Each release ignores the
@@ -77,7 +77,7 @@ def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent
     # A rootless cluster relays loopback ports to the machine, except for those that it has reserved, such as this one.
     stream_host = "127.0.0.2" if rootless else "127.0.0.1"
     stream_port = (metrics.rpartition(":")[2] or "0") if rootless else "0"
-    registries = ["/etc/containerd/certs.d", "/etc/docker/certs.d"]
+    registries = [hosts or "/etc/containerd/certs.d", "/etc/docker/certs.d"]
     if agent:
         registries.insert(0, str(places.registries))
     return f"""\
@@ -125,12 +125,14 @@ disable = true
 """
 
 
-def write(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False) -> None:
+def write(
+    places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False, hosts: str = ""
+) -> None:
     """Write containerd's configuration and plugins. ``agent``: it serves one node, whose kubelet is upstream's."""
     if len(os.fsencode(places.socket)) > _MAX_SOCKET:
         raise ValueError(f"{places.socket}: the path of containerd's socket may have {_MAX_SOCKET} bytes")
     places.home.mkdir(mode=0o700, parents=True, exist_ok=True)
-    places.config.write_text(text(places, metrics, rootless=rootless, agent=agent), encoding="utf-8")
+    places.config.write_text(text(places, metrics, rootless=rootless, agent=agent, hosts=hosts), encoding="utf-8")
     if rootless or agent:
         program = [_runchook.__file__, str(places.agent)] if agent else [rootlessrunc.__file__]
         hook = shlex.join([sys.executable, "-I", "-S", *program])

@@ -36,7 +36,7 @@ class NativeImages:
     @staticmethod
     def host_image(name: str) -> Image:
         name = with_tag(name)
-        return Image(id=_host_id(name), repo_tags=[name], repo_digests=[], size=0)
+        return Image(id=_host_id(name), repo_tags=[name], repo_digests=[], size=0, pinned=True)
 
     async def list_images(self) -> list[Image]:
         return [self.host_image(HOST_PREFIX + "host"), *self._store.images()]
@@ -44,7 +44,8 @@ class NativeImages:
     async def image_status(self, image: str) -> Image | None:
         if image.startswith(HOST_PREFIX):
             return self.host_image(image)
-        return self._store.image(image)
+        host = self.host_image(HOST_PREFIX + "host")
+        return host if image == host.id else self._store.image(image)
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         if image.startswith(HOST_PREFIX):

@@ -2,10 +2,11 @@
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import orjson
+
+from minik8s.kubelet import _nodeview
 
 #: Their results all have ``ips``; older ones look different.
 _VERSIONS = ("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
@@ -36,7 +37,9 @@ def find(folder: str) -> tuple[Configuration | None, str]:
     """Return the first valid CNI configuration in ``folder``, or None and a description of what was wrong."""
     problems = []
     try:
-        files = sorted(file for file in Path(folder).iterdir() if file.suffix in (".conf", ".conflist", ".json"))
+        files = [
+            file for name, file in _nodeview.files(folder).items() if name.endswith((".conf", ".conflist", ".json"))
+        ]
     except OSError as error:
         return None, f"{folder}: {error.strerror}"
     for file in files:

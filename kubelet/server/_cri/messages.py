@@ -225,7 +225,7 @@ def image(stored: api.Image) -> pb.Image:
         id=stored.id,
         repo_tags=stored.repo_tags,
         repo_digests=stored.repo_digests,
-        size=stored.size,
+        size=stored.size or 1,  # the host's image takes no space, but upstream's client rejects 0
         uid=pb.Int64Value(value=int(user)) if is_uid else None,
         username="" if is_uid else user,
         pinned=stored.pinned,

@@ -18,7 +18,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
 
-_FIRST_FREE_PORT = 28000
+_FIRST_FREE_PORT = 20500
 _MAX_MEMBERS = 7
 _MAX_API_SERVERS = 9
 
@@ -76,6 +76,8 @@ class ClusterConfigFile:
         _choose_free_ports(options, progress)
 
         result = up(options, progress)
+        for note in settings.unread_mounts(self._config, result.spec.runtime):
+            progress.note(note)
         asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))
         self._load_images(result.home, progress)
         return result

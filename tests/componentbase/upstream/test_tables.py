@@ -107,3 +107,8 @@ def test_other_values_are_refused_with_the_reason(argument, error, capsys):
     with pytest.raises(SystemExit):
         options("kubelet").read([*KUBELET, argument])
     assert error in capsys.readouterr().err
+
+
+def test_store_knows_all_of_etcds_flags():
+    implemented = re.findall(r"--([\w-]+)", etcd_flags.parser().format_help())
+    assert set(NAMES["etcd"]["flags"].split()) <= {*implemented, *etcd_flags.NO_EFFECT, *etcd_flags.ONLY}

@@ -119,3 +119,11 @@ async def test_a_sandbox_that_cannot_be_made_as_asked_is_refused(native, cri):
         with pytest.raises(RuntimeServiceError, match=words):
             await cri.call(request)
     assert await native.runtime.list_pod_sandbox() == []
+
+
+async def test_the_host_image_has_a_size_and_is_pinned_so_that_crictl_can_prune(cri):
+    images = (await cri.call(pb.ListImagesRequest())).images
+    [host] = [image for image in images if "mk8s.local/host:latest" in image.repo_tags]
+    assert host.size > 0
+    assert host.pinned
+    assert (await cri.call(pb.ImageStatusRequest(image={"image": host.id}))).image == host

@@ -11,6 +11,7 @@ from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.state.spec import Settings
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+_CERTS_D = Path("/etc/containerd/certs.d")
 #: Flags whose value is a path, resolved relative to the configuration file.
 _FILES = re.compile(r"(.*-)?(file|config|path|dir)")
 #: Flags that the cluster sets itself: addresses, ports and credentials.
@@ -34,6 +35,7 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
         flags.setdefault("kubelet", []).append(f"--machine-registries={','.join(config.registries)}")
     flags["upstream"] = _switches("feature-gates", config.featureGates)
     flags["upstream-apiserver"] = _switches("runtime-config", config.runtimeConfig)
+    flags["containerd"] = [f"--registry-hosts={folder / path}" for path in _registry_hosts(nodes)][:1]
 
     registrations = {}
     has_workers = any(node.role == "worker" for node in nodes)
@@ -57,6 +59,29 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
         "disabled-addons": [name for name, is_on in config.addons if not is_on],
         "upstream": _upstream(config, dict(zip(names, nodes, strict=True)), folder),
     }
+
+
+def _registry_hosts(nodes: list[Node]) -> Iterator[Path]:
+    """Yield the directories that nodes have mounted as containerd's ``certs.d``."""
+    for node in nodes:
+        for mount in node.extraMounts:
+            if _CERTS_D.is_relative_to(mount.containerPath):
+                yield mount.hostPath / _CERTS_D.relative_to(mount.containerPath)
+
+
+def unread_mounts(config: Cluster, runtime: str) -> list[str]:
+    """Return a note for each mount of containerd's settings that this ``runtime`` does not read."""
+    nodes = config.nodes or []
+    notes = []
+    for target in dict.fromkeys(Path(mount.containerPath) for node in nodes for mount in node.extraMounts):
+        is_shared = target == _CERTS_D and len(set(_registry_hosts(nodes))) == 1
+        if target == _CERTS_D.with_name("config.toml"):
+            notes.append(f"extraMounts: {target} has no effect: mirrors are set in {_CERTS_D}")
+        elif target.is_relative_to(_CERTS_D) and runtime == "docker":
+            notes.append(f"extraMounts: {target} has no effect: Docker pulls with its own settings")
+        elif target.is_relative_to(_CERTS_D) and runtime == "containerd" and not is_shared:
+            notes.append(f"extraMounts: the nodes share one containerd, which reads only the first whole {_CERTS_D}")
+    return notes
 
 
 def _switches(flag: str, switches: dict[str, Any]) -> list[str]:

@@ -60,6 +60,20 @@ def find() -> Installation:
     return Installation(mounts, f"{_PYTHON}/{os.path.relpath(interpreter, prefix)}", environment)
 
 
+def wrappers() -> list[str]:
+    """Return the tools on ``PATH`` that start another program: scripts, and links to a version manager."""
+    wrapped = []
+    for name in _TOOLS:
+        tool = shutil.which(name)
+        if tool is None or not os.access(tool, os.R_OK):
+            continue
+        with open(tool, "rb") as file:
+            is_script = file.read(2) == b"#!"
+        if is_script or name not in Path(tool).resolve().name:
+            wrapped.append(tool)
+    return wrapped
+
+
 def install(installation: Installation) -> None:
     """Install the programs on the node that :func:`filesystem.create` is building."""
     filesystem.mount_tmpfs(DIRECTORY)

@@ -31,6 +31,8 @@ def provision(spec: Spec, home: Home, progress: Progress) -> None:
     flags = plan.flags(spec, home)
     if "nameserver" not in nodefiles.resolv_conf():
         progress.note("this machine has no resolver outside its loopback: nodes and pods resolve only cluster names")
+    for tool in programs.wrappers():
+        progress.note(f"{tool} is a wrapper, and fails on nodes unless its program is in /usr: put that first on PATH")
     for node in spec.node_names:
         namespace = spec.namespace(node)
         directory = filesystem.directory_of(home, node)

@@ -98,3 +98,10 @@ def test_feature_gates_and_runtime_config_reach_upstreams_components_and_no_othe
 
     assert having("--feature-gates=A=true,B=false") == ["apiserver-0", "kubelet-node-1", "proxy-node-1", "scheduler"]
     assert having("--runtime-config=api/alpha=false") == ["apiserver-0"]
+
+
+def test_mounted_registry_hosts_reach_containerd_or_get_a_note(tmp_path):
+    text = "nodes: [{extraMounts: [{hostPath: hosts, containerPath: /etc/containerd/certs.d}]}]"
+    assert planned(settings_of(tmp_path, text), runtime="containerd")["containerd"][-1].endswith(f"={tmp_path}/hosts")
+    config, _ = read(tmp_path, text)
+    assert [name for name in ("native", "containerd", "docker") if settings.unread_mounts(config, name)] == ["docker"]
