@@ -132,7 +132,7 @@ def _get(graph: Graph, stand_in: Object, url: Url) -> Answer | None:
     """Return the vertex for a GET to the address of a request's route, or else to the first pod that it reaches."""
     root = graph.roots[0]
     if isinstance(root, Request) and root.route and root.addresses:
-        return Answer.at(root.facts, stand_in, url, root.addresses[0], root.route)
+        return Answer.at(root.facts, stand_in, url, root.destination or root.addresses[0], root.route)
     flows = [each for each in graph.on_path(root, set()) if isinstance(each, Flow)]
     for listener in (listener for flow in flows for listener in flow.listeners):
         return Answer.at(root.facts, stand_in, url._replace(port=listener.port), Ref.from_object(listener.pod), None)

@@ -126,6 +126,11 @@ class Ingress(Router):
         return status.addresses(self.obj)
 
     @property
+    def ports(self) -> list[int]:
+        """The ports of its controller. It must have an address."""
+        return [each["port"] for each in self.status["loadBalancer"]["ingress"][0].get("ports") or ()] or [80, 443]
+
+    @property
     def controller(self) -> str:
         """The controller of its class, or an empty string."""
         classes = {meta.name(each): each["spec"].get("controller", "") for each in self.facts.all("IngressClass")}

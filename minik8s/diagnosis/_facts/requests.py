@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote, urlsplit
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.net import socketerror
+from minik8s.componentbase.net import httpstream, socketerror
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, certificates, names, network, podspec, routing, status
 from minik8s.diagnosis._facts.calls import Call
@@ -82,22 +82,18 @@ async def _connect(address: str, port: int) -> str:
 
 
 async def _get(url: Url, address: str) -> int:
-    """Send a GET without credentials to an address, and return the status code. Raises OSError or ValueError."""
+    """Send a GET without credentials to an address, and return the status code. Raises HttpError."""
     context = None
     if url.scheme == "https":  # the certificate has been checked in its Secret, and may well be self-signed
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    reader, writer = await asyncio.open_connection(
-        address, url.port, ssl=context, server_hostname=url.host if context else None
+    headers = [("Host", url.host), ("User-Agent", "mk8s"), ("Connection", "close")]
+    response = await httpstream.send(
+        httpstream.Location(address, url.port, context, url.host), "GET", url.path, headers
     )
-    try:
-        writer.write(
-            f"GET {url.path} HTTP/1.1\r\nHost: {url.host}\r\nUser-Agent: mk8s\r\nConnection: close\r\n\r\n".encode()
-        )
-        return int((await reader.readline())[9:12])
-    finally:
-        writer.close()
+    response.close()
+    return response.status
 
 
 class Request(Vertex):
@@ -156,9 +152,21 @@ class Request(Vertex):
         if self.call or self.published:
             return []
         if self.is_address:
-            return [route for route in self.known if self.ip in self.router(route.owner).addresses]
+            routes = [route for route in self.known if self.ip in self.router(route.owner).addresses]
+            if not names.is_local(self.ip):
+                return routes
+            # All that is published on loopback shares it. Another port that answers may be mapped to the ingress.
+            on_port = [route for route in self.known if self.url.port in self._loopback_ports(route.owner)]
+            return on_port or (routes if routes and not self._dial(self.ip) else [])
         routes = [route for route in self.known if route.has_host(self.host)]
         return routes if any(route.host for route in routes) or not self.similar_host else []
+
+    def _loopback_ports(self, owner: Object) -> list[int]:
+        """Return a router's ports on this machine. Compose publishes those of a Gateway, whatever its address."""
+        router = self.router(owner)
+        if isinstance(router, HTTPRoute):
+            return [listener["port"] for gateway in router.gateways for listener in gateway.spec["listeners"]]
+        return router.ports if self.ip in router.addresses else []
 
     @property
     def for_host(self) -> list[Route]:
@@ -170,11 +178,7 @@ class Request(Vertex):
     def route(self) -> Route | None:
         """The route that it takes. Another Ingress's catch-all is hardly what was meant."""
         route = routing.match(self.offered, self.host, self.path)
-        return (
-            route
-            if route and Ref.from_object(route.owner) in [Ref.from_object(route.owner) for route in self.for_host]
-            else None
-        )
+        return route if route and any(each.owner is route.owner for each in self.for_host) else None
 
     @property
     def addresses(self) -> list[str]:
@@ -212,7 +216,8 @@ class Request(Vertex):
         for service in self.facts.widest("Service", self.home):
             spec = service["spec"]
             addresses = [*(spec.get("clusterIPs") or ()), *(spec.get("externalIPs") or ()), *status.addresses(service)]
-            if self.ip in addresses:
+            has_port = any(port.number == number for port in network.ports_of(service))
+            if self.ip in addresses and (has_port or not names.is_local(self.ip)):
                 return Connection.edges_to(self.facts, service, number, protocol=self.url.protocol)
             for port in network.ports_of(service) if self.node or names.is_local(self.ip) else ():
                 if port.node_port == number:
@@ -226,13 +231,19 @@ class Request(Vertex):
         return []
 
     @property
+    def destination(self) -> str:
+        """The address that this machine would connect to, if the cluster should serve it; else an empty string."""
+        resolved = [ip for ip in self.lookup or () if ip in self.addresses or names.is_local(ip)]
+        return self.ip if self.is_address else min(resolved, key=lambda ip: ":" in ip, default="")
+
+    @property
     def connection_error(self) -> str:
         """Why this machine cannot connect to the URL, if the cluster should serve it. No object shows that."""
-        resolved = [ip for ip in self.lookup or () if ip in self.addresses or names.is_local(ip)]
-        ips = [self.ip] if self.is_address else sorted(resolved, key=lambda ip: ":" in ip)
-        if self.client.pod or self.url.protocol != "TCP" or not (ips and (self.published or self.route)):
-            return ""
-        return self.facts.read("connection", lambda _: _connect(ips[0], self.url.port), "")
+        is_served = self.destination and (self.published or self.route)
+        return self._dial(self.destination) if is_served and self.url.protocol == "TCP" else ""
+
+    def _dial(self, ip: str) -> str:
+        return self.facts.read("connection", lambda _: _connect(ip, self.url.port), "")
 
     @property
     def listeners(self) -> list[tuple[Object, int, Object]]:
@@ -309,7 +320,7 @@ class Answer(Vertex):
         if isinstance(self.target, str):
             try:
                 return await asyncio.wait_for(_get(url, self.target), _TIMEOUT)
-            except (OSError, TimeoutError, ValueError) as error:
+            except (httpstream.HttpError, TimeoutError) as error:
                 return str(error) or "timed out"
         if url.scheme not in ("", "http", "https") or ".." in unquote(url.path).partition("?")[0].split("/"):
             return "only HTTP to a plain path is sent"

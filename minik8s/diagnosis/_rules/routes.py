@@ -274,9 +274,10 @@ def no_such_listener(it: Request) -> Seen:
         shown = [f"{protocol} on {port}" for protocol, port in listeners]
         gateway, _, _ = it.listeners[0]
         yield seen(gateway, field="spec.listeners", hop="route", reason="NoListener", scheme=scheme, listeners=shown)
-    elif it.route and it.route.owner["kind"] == "Ingress" and it.addresses and not names.is_local(it.host):
-        point = it.route.owner["status"]["loadBalancer"]["ingress"][0]
-        if it.url.port not in (ports := [port["port"] for port in point.get("ports") or ()] or [80, 443]):
+    elif it.route and it.route.owner["kind"] == "Ingress" and it.addresses:
+        ports = Ingress.at(it.facts, it.route.owner).ports
+        may_be_mapped = names.is_local(it.host) and not it.connection_error
+        if it.url.port not in ports and not may_be_mapped:
             yield seen(hop="route", reason="WrongPort", ports=ports)
 
 
@@ -302,7 +303,7 @@ def not_published(it: Request) -> Seen:
 
 @cause("ConnectionFailed", proximate=True)
 @says("this machine cannot connect to port {it.url.port} of {it.host}: {it.connection_error}")
-@advises("Use an address at which the cluster publishes the port (mk8s get nodes -o wide), or mk8s port-forward.")
+@advises("Use the published address (mk8s get services,nodes -o wide; 127.0.0.1 on Compose), or mk8s port-forward.")
 def connection_fails(it: Request) -> Seen:
     """This machine cannot connect to an address and port that the cluster should serve."""
     if it.connection_error:
