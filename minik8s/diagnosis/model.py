@@ -5,7 +5,7 @@ import shlex
 import textwrap
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import Any, Literal
 
 from minik8s.apimachinery import resources
 from minik8s.apimachinery.meta import Object
@@ -86,8 +86,7 @@ class Hop:
 
     def to_json(self) -> Object:
         """Return the hop as JSON data."""
-        ref = self.ref.to_json() if self.ref else None
-        return {"name": self.name, "object": ref, "state": self.state, "message": self.message}
+        return {"name": self.name, "object": _json(self.ref), "state": self.state, "message": self.message}
 
 
 @dataclass(frozen=True)
@@ -167,38 +166,13 @@ class Finding:
         """Return a copy of this finding that names the hop at which a request fails, between these two objects."""
         return replace(self, hop=hop, edge=(source, target) if source and target else None)
 
-    def _link_json(self) -> Object | None:
-        """Return the link, if its object is in this cluster and on the finding's path or edge."""
-        if self.link and not self.cluster and self.link.ref in (*self.path, *(self.edge or ())):
-            return self.link.to_json()
-        return None
-
     def to_json(self) -> Object:
-        """Return the finding as JSON data."""
-        nodes = [
-            {"reasons": list(each.reasons), "names": list(each.names), "count": each.count, "detail": each.detail}
-            for each in self.nodes
-        ]
-        return {
-            "path": [ref.to_json() for ref in self.path],
-            "reason": self.reason,
-            "message": self.message,
-            "advice": self.advice,
-            "details": list(self.details),
-            "log": list(self.log),
-            "nodes": nodes,
-            "similar": self.similar,
-            "field": self.field,
-            "hop": self.hop,
-            "edge": [ref.to_json() for ref in self.edge] if self.edge else None,
-            "affects": [ref.to_json() for ref in self.affects],
-            "cluster": self.cluster,
-            "link": self._link_json(),
-            "rule": self.rule,
-            "role": self.role,
-            "cause": self.cause,
-            "causedBy": self.caused_by.to_json() if self.caused_by else None,
-        }
+        """Return the finding as JSON data. It has the link if that object is in this cluster, on its path or edge."""
+        data = _json(self)
+        data["causedBy"] = data.pop("caused_by")
+        if self.cluster or not (self.link and self.link.ref in (*self.path, *(self.edge or ()))):
+            data["link"] = None
+        return data
 
 
 @dataclass(frozen=True)
@@ -278,6 +252,14 @@ class Survey:
         else:
             headline = f"Nothing is wrong in {'what could be read of ' if self.unread else ''}{where}."
         return _text([headline], self, with_namespaces=not self.namespace)
+
+
+def _json(value: Any) -> Any:
+    if isinstance(value, Ref | AdviceLink):
+        return value.to_json()
+    if isinstance(value, Finding | NodeVerdict):
+        return {name: _json(inner) for name, inner in vars(value).items()}
+    return list(map(_json, value)) if isinstance(value, tuple | list) else value
 
 
 def _shared_json(result: Diagnosis | Survey) -> Object:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from minik8s.apimachinery import hollow, meta, resources, selectors
 from minik8s.apimachinery.meta import Object
+from minik8s.diagnosis import _wording
 from minik8s.diagnosis._sockets import Sockets
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.records import Record, parse
@@ -81,11 +82,7 @@ class Reader:
     @property
     def unread(self) -> tuple[str, ...]:
         """What could not be read, one line for each kind of failure."""
-        lines = []
-        for why, failed in self._failures.items():
-            more = f" and {len(failed) - _UNREAD_NAMES} more" if len(failed) > _UNREAD_NAMES else ""
-            lines.append(f"{', '.join([*failed][:_UNREAD_NAMES])}{more}: {why}")
-        return tuple(lines)
+        return tuple(f"{_wording.some(failed, _UNREAD_NAMES)}: {why}" for why, failed in self._failures.items())
 
     def record_failure(self, what: str, why: str) -> None:
         """Add something to :attr:`unread`."""
@@ -101,8 +98,7 @@ class Reader:
             async with self._locks.setdefault(key, asyncio.Lock()):
                 if key not in self._results:
                     self._results[key] = await read()
-        result: _T = self._results[key]
-        return result
+        return self._results[key]
 
     async def get(self, ref: Ref) -> Object | None:
         """Return an object, or None if it is missing or unreadable."""

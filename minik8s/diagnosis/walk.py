@@ -38,15 +38,8 @@ async def diagnose(client: Client, obj: Object, *, stopped: Mapping[str, str] | 
     if obj["kind"] == "Namespace" and not meta.is_deleting(obj):
         content = await survey(client, meta.name(obj), stopped=stopped)
         findings = tuple(finding.below(obj) for finding in content.findings)
-        return Diagnosis(
-            Ref.from_object(obj),
-            "is Active",
-            findings,
-            content.notes,
-            content.unread,
-            content.checked,
-            content.unchecked,
-        )
+        remarks = (content.notes, content.unread, content.checked, content.unchecked)
+        return Diagnosis(Ref.from_object(obj), "is Active", findings, *remarks)
     async with gathering(client, stopped) as facts:
         if obj["kind"] == "HorizontalPodAutoscaler":  # version 1 has neither metrics nor conditions
             whole = await settled(facts.get, replace(Ref.from_object(obj), api_version="autoscaling/v2"))
@@ -135,7 +128,7 @@ def _get(graph: Graph, stand_in: Object, url: Url) -> Answer | None:
         return Answer.at(root.facts, stand_in, url, root.destination or root.addresses[0], root.route)
     flows = [each for each in graph.on_path(root, set()) if isinstance(each, Flow)]
     for listener in (listener for flow in flows for listener in flow.listeners):
-        return Answer.at(root.facts, stand_in, url._replace(port=listener.port), Ref.from_object(listener.pod), None)
+        return Answer.at(root.facts, stand_in, url._replace(port=listener.port), listener.ref, None)
     return None
 
 

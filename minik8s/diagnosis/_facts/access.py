@@ -178,7 +178,7 @@ class Callee(Vertex):
         if not self.service:
             return []
         number = self.config["service"].get("port", 443)
-        return network.Connection.edges_to(self.facts, self.service, number, Peer("the API server"), protocol="TCP")
+        return network.connections(self.facts, self.service, number, Peer("the API server"), protocol="TCP")
 
 
 class Webhook(Callee):

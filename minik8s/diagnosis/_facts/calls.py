@@ -10,7 +10,7 @@ from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import names, podspec, policies
 from minik8s.diagnosis._facts.graph import Edge, Vertex
 from minik8s.diagnosis._facts.names import Address, ServiceName
-from minik8s.diagnosis._facts.network import Backends, Connection, Direct, Port, is_node_dns
+from minik8s.diagnosis._facts.network import Backends, Direct, Port, connections, is_node_dns
 from minik8s.diagnosis._facts.policies import ANYBODY, EGRESS, Denial, Peer
 from minik8s.diagnosis._facts.store import Facts
 from minik8s.diagnosis.model import Hop, Ref
@@ -101,11 +101,6 @@ class Call(Vertex):
         return is_near or last in (self.namespace, *map(meta.namespace, known), *own)
 
     @property
-    def dns_denial(self) -> Denial | None:
-        """The denial of the query for its name by NetworkPolicies."""
-        return dns_denial(self.facts, self.obj) if self.is_name and self.client.pod else None
-
-    @property
     def uses_cluster_dns(self) -> bool:
         """Whether the pod asks the cluster's DNS server."""
         dns = self.facts.get(_DNS) if self.spec.get("dnsPolicy") == "None" else None
@@ -117,7 +112,7 @@ class Call(Vertex):
         if self.is_name:
             yield from self.to_components(f"proxy-{self.spec.get('nodeName')}")
         if self.service:
-            yield from Connection.edges_to(
+            yield from connections(
                 self.facts, self.service, number, self.client, is_felt=self.is_certain, protocol=self.protocol
             )
         elif number and self.holders and not self.holders[0]["spec"].get("hostNetwork"):

@@ -2,14 +2,11 @@
 
 import base64
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
-
-if TYPE_CHECKING:
-    from cryptography.x509 import Certificate
 
 _TYPE = "kubernetes.io/tls"
 
@@ -51,19 +48,12 @@ def defect(secret: Object, hosts: Sequence[str], now: float, *, typed: bool) -> 
         return Defect("InvalidCertificate", "has a tls.key that does not belong to its tls.crt")
     if typed and secret.get("type") != _TYPE:
         return Defect("InvalidCertificate", f"has the type {secret.get('type')}, not {_TYPE}")
-    names = alternatives[0].get_values_for_type(x509.DNSName) if alternatives else []
-    return _expiry(leaf, now) or _name_mismatch(leaf, names, hosts)
-
-
-def _expiry(leaf: "Certificate", now: float) -> Defect | None:
     if (end := leaf.not_valid_after_utc.timestamp()) < now:
         return Defect("CertificateExpired", f"has a certificate that expired at {meta.format_time(end)}")
     if (start := leaf.not_valid_before_utc.timestamp()) > now:
         return Defect("CertificateNotYetValid", f"has a certificate that is valid only from {meta.format_time(start)}")
-    return None
 
-
-def _name_mismatch(leaf: "Certificate", names: list[str], hosts: Sequence[str]) -> Defect | None:
+    names = alternatives[0].get_values_for_type(x509.DNSName) if alternatives else []
     uncovered = [host for host in hosts if host and not any(covers(name, host) for name in names)]
     if not uncovered:
         return None

@@ -13,8 +13,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts import access, calls, logs, names, network, podspec
 from minik8s.diagnosis._facts.graph import FAN_OUT, Edge, Relation, Vertex
 from minik8s.diagnosis._facts.names import Address
-from minik8s.diagnosis._facts.policies import Denial
-from minik8s.diagnosis._facts.store import Facts, ref_to
+from minik8s.diagnosis._facts.store import Facts
 from minik8s.diagnosis._sockets import Sockets
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import event_time
@@ -108,7 +107,7 @@ class Container(Vertex):
         self.is_init = self.status in ((obj.get("status") or {}).get("initContainerStatuses") or ())
         self.is_oom_killed = self.ended.get("reason") == "OOMKilled"
 
-    def field(self, name: str) -> str:
+    def field_path(self, name: str) -> str:
         """Return the path of one of its fields in the pod, or in the template that the pod is made from."""
         kind = "initContainers" if self.is_init else "containers"
         listed = [each["name"] for each in self.obj["spec"].get(kind) or ()]
@@ -217,7 +216,7 @@ class Container(Vertex):
         kind = self.killing_probe if self.has_exited else ""
         if self.state is State.UNREADY:
             kind = self._gating_probe
-        return Probe.read(self.spec, kind, self.event_message(f"^{kind} probe (failed|errored)")) if kind else None
+        return Probe(self.spec, kind, self.event_message(f"^{kind} probe (failed|errored)")) if kind else None
 
     @property
     def sockets(self) -> Sockets | None:
@@ -407,16 +406,9 @@ class Container(Vertex):
         return self.files(mount).get(mount.get("subPath") or posixpath.relpath(path, mount["mountPath"]), "")
 
     @cached_property
-    def owner(self) -> Object | None:
-        """The controller of its pod."""
-        owner = meta.controller_of(self.obj)
-        is_workload = owner and owner["kind"] in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job")
-        return self.facts.get(ref_to(owner["kind"], owner["name"], self.namespace)) if owner and is_workload else None
-
-    @cached_property
     def drift(self) -> list[podspec.Change]:
         """How it differs from the template that its pod was made from, by admission or by a resize."""
-        owner = self.owner or {"kind": "", "spec": {}}
+        owner = self.facts.controller(self.obj, "ReplicaSet", "StatefulSet", "DaemonSet", "Job") or {"spec": {}}
         status = owner.get("status") or {}
         revision = meta.labels(self.obj).get("controller-revision-hash")
         is_rolling = status.get("updatedNumberScheduled", 0) < status.get("desiredNumberScheduled", 0)
@@ -521,16 +513,12 @@ class Container(Vertex):
         return None
 
     def _behind(self, service: Object) -> list["Container"]:
-        """Return the containers of one pod of a Service."""
-        pods = network.Backends.at(self.facts, service).pods
-        if not pods:
-            return []
-        return [Container.at(self.facts, pods[0], spec["name"]) for spec in pods[0]["spec"]["containers"]]
+        return self.of_first(self.facts, network.Backends.at(self.facts, service).pods or [])
 
-    @property
-    def dns_denial(self) -> Denial | None:
-        """The denial of its DNS queries by NetworkPolicies."""
-        return calls.dns_denial(self.facts, self.obj) if self.is_running or self.has_exited else None
+    @staticmethod
+    def of_first(facts: Facts, pods: list[Object]) -> list["Container"]:
+        """Return the containers of the first of some pods, which stands for the rest."""
+        return [Container.at(facts, pod, spec["name"]) for pod in pods[:1] for spec in pod["spec"]["containers"]]
 
     def edges(self) -> Iterator[Edge]:
         if not (self.is_running or self.has_exited):
@@ -548,31 +536,22 @@ class Container(Vertex):
             yield from (Edge(container) for container in siblings if container.state in (State.BLOCKED, State.CRASHING))
 
 
-class Probe(NamedTuple):
-    """A failing probe. ``port`` is 0 if it has none, or names one that is not declared. ``failure`` may be empty."""
+class Probe:
+    """A container's failing ``liveness``, ``readiness`` or ``startup`` probe. ``failure`` may be empty."""
 
-    kind: str
-    spec: Object
-    handler: str
-    action: Object
-    port: int
-    failure: str
-
-    @classmethod
-    def read(cls, container: Object, kind: str, failure: str) -> "Probe":
-        """Return a container's ``liveness``, ``readiness`` or ``startup`` probe."""
-        spec = container.get(f"{kind}Probe") or {}
-        handler = next((each for each in ("httpGet", "tcpSocket", "grpc") if each in spec), "exec")
-        action = spec.get(handler) or {}
+    def __init__(self, container: Object, kind: str, failure: str) -> None:
+        self.kind = kind
+        self.failure = failure
+        self.spec: Object = container.get(f"{kind}Probe") or {}
+        self.handler = next((each for each in ("httpGet", "tcpSocket", "grpc") if each in self.spec), "exec")
+        self.action: Object = self.spec.get(self.handler) or {}
         named = {port.get("name"): port["containerPort"] for port in container.get("ports") or ()}
-        port = action.get("port", 0)
-        return cls(kind, spec, handler, action, named.get(port, 0) if isinstance(port, str) else port, failure)
-
-    @property
-    def code(self) -> int:
-        """The HTTP status with which it failed, or 0."""
-        match = re.search(r"statuscode: (\d+)", self.failure)
-        return int(match[1]) if match else 0
+        port = self.action.get("port", 0)
+        #: 0 if it has no port, or names one that is not declared.
+        self.port: int = named.get(port, 0) if isinstance(port, str) else port
+        status = re.search(r"statuscode: (\d+)", failure)
+        #: The HTTP status with which it failed, or 0.
+        self.code = int(status[1]) if status else 0
 
     def field(self, name: str) -> str:
         """Return the path of a field of its handler, within the container."""

@@ -7,6 +7,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import certificates, names, network, routing, status
+from minik8s.diagnosis._facts.containers import Container
 from minik8s.diagnosis._facts.graph import FAN_OUT, Edge, Link, Relation, Vertex
 from minik8s.diagnosis._facts.policies import ANYBODY, Peer
 from minik8s.diagnosis._facts.routing import Backend, Route
@@ -63,14 +64,11 @@ class Forward(Vertex):
         return min(fitting, key=lambda each: each.protocol != "TCP", default=None)
 
     @property
-    def keeps_prefix(self) -> bool:
-        """Whether the backend gets requests with the rule's prefix still in their path."""
-        return self.route.path != "/" and self.route.type == "Prefix" and not self.route.rewritten
-
-    @property
-    def serving(self) -> list[Object]:
-        """The backend's ready pods."""
-        return network.Backends.at(self.facts, self.service).serving if self.service else []
+    def prefixed_servers(self) -> list[Container]:
+        """The containers of a ready pod, if they get requests with the rule's prefix still in their path."""
+        keeps_prefix = self.route.path != "/" and self.route.type == "Prefix" and not self.route.rewritten
+        pods = network.Backends.at(self.facts, self.service).serving if self.service and keeps_prefix else []
+        return Container.of_first(self.facts, pods)
 
     def links(self) -> list[Link]:
         return [Link(self.backend.service, f"{self.route} goes to", self.route.field, "route")]
@@ -81,7 +79,7 @@ class Forward(Vertex):
         if self.port is None and self.service["spec"].get("type") != "ExternalName":
             return [Edge(network.Backends.at(self.facts, self.service))]
         number, protocol = self.port[:2] if self.port else (0, "")
-        return network.Connection.edges_to(self.facts, self.service, number, self.client, protocol=protocol)
+        return network.connections(self.facts, self.service, number, self.client, protocol=protocol)
 
     def hops(self) -> Iterator[Hop]:
         goes = f"{self.route} goes to port {self.backend.port} of {self.backend.service}"

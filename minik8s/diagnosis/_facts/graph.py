@@ -103,6 +103,10 @@ class Vertex:
         """Return the steps that a request takes here. A rule's finding replaces the step at which it fails."""
         return ()
 
+    def field_path(self, name: str) -> str:
+        """Return the path of one of its fields in the whole object."""
+        return name
+
     def summary(self) -> str:
         """Return its state as the rest of a sentence that begins with its name."""
         return status.summary(self.obj)

@@ -18,12 +18,13 @@ MANY = 3
 _SHOWN = 10
 _TAIL = 4
 _HOST = r"['\"]?(?P<host>[a-zA-Z0-9][\w.-]*)"
-_UNRESOLVED = re.compile(
+#: Whether a line says that a name did not resolve.
+is_unresolved = re.compile(
     r"could not resolve|can't resolve|cannot resolve|failed to resolve|bad address|no such host|ENOTFOUND|EAI_AGAIN"
     r"|UnknownHost|could not translate host|host not found|NXDOMAIN|unknown (\w+ server )?host|name resolution"
     r"|name or service not known|resolving timed out|name does not resolve|no servers could be reached",
     re.IGNORECASE,
-)
+).search
 _UNREACHED = re.compile(
     r"connection refused|ECONNREFUSED|(failed to|couldn't|could not|can't|cannot|unable to) connect|no route to host"
     r"|(connection|connect|download|operation) timed out|ETIMEDOUT|i/o timeout|network is unreachable"
@@ -45,16 +46,20 @@ _HOSTS = tuple(
         rf"remote host \({_HOST}\)",
     )
 )
-_REJECTED = re.compile(
+#: Whether a line says that a server did not accept a credential.
+is_rejection = re.compile(
     r"WRONGPASS|NOAUTH|auth\w* (failed|failure|required|error)|access denied for|unauthori[sz]ed|login failed"
     r"|(error|status|code|http|returned|got)\W{1,3}40[13]\b"
     r"|(invalid|wrong|bad|incorrect) (user\S* )?(password|credential|token|api.?key)|ACCESS_REFUSED",
     re.IGNORECASE,
-)
-_TIMED_OUT = re.compile(r"(?i)timed out|deadline exceeded|timeout ?(error|exception|exceeded)|\btimeout$")
-_MALFORMED_ADDRESS = re.compile(
+).search
+#: Whether a line says that the program waits for something, or that an answer did not come in time.
+is_waiting = re.compile("(?i)waiting|not ready|retry|timed out").search
+is_timeout = re.compile(r"(?i)timed out|deadline exceeded|timeout ?(error|exception|exceeded)|\btimeout$").search
+#: Whether a line objects to the form of an address, and not to what happened when it was called.
+is_malformed_address = re.compile(
     r"(?i)\b(invalid|malformed|unsupported|unknown|missing|pars(e|ing))\W+(\w+ )?(ur[li]|address|scheme|protocol|port)"
-)
+).search
 _UNKNOWN_USER = re.compile(r'(?i)\b(?:role|user) \\?"(?P<user>[^"\\]+)\\?" does not exist')
 #: A database is a client too, when it replicates or pools the connections to another.
 _OWN_LOGIN = re.compile(r"(?i)connect\w* to\b|\b(primary|master|upstream) (server|node|aborted|replied)|server login")
@@ -65,8 +70,12 @@ _REMOTE = re.compile(
     r"(?i)connect|backend|upstream|database|\bdb\b|server|service|request|fetch|reach|\bapi\b|cache|queue|broker"
     r"|available|depend|\bcall|\b5\d\d\b"
 )
-_LOCAL = re.compile(r"(?i)no such file|permission|read-only|not set|pars(e|ing)|syntax|invalid|no space|memory")
-_TOLERATED = re.compile(r"\bwarn|optional|continuing|ignor(ed|ing)|fall(ing)? ?back|skipping|non-?fatal", re.IGNORECASE)
+#: Whether an error is about the program's own files, settings or resources.
+is_local_error = re.compile(
+    r"(?i)no such file|permission|read-only|not set|pars(e|ing)|syntax|invalid|no space|memory"
+).search
+#: Whether an error says itself that the program carries on without what failed.
+is_tolerated = re.compile(r"(?i)\bwarn|optional|continuing|ignor(ed|ing)|fall(ing)? ?back|skipping|non-?fatal").search
 _FORBIDDEN = re.compile(
     r'User "(?P<user>system:serviceaccount:[\w.-]+:[\w.-]+)" cannot (?P<verb>\w+) resource "(?P<resource>[\w./-]+)"'
     r'(?: in API group "(?P<group>[\w.-]*)")?(?: in the namespace "(?P<namespace>[\w-]+)")?'
@@ -164,44 +173,14 @@ def is_repeated(errors: Sequence[Record], records: Sequence[Record]) -> bool:
     return max(clear.values(), default=0) >= MANY or len(errors) >= max(MANY, len(records) / 3)
 
 
-def is_local_error(line: str) -> bool:
-    """Return whether an error is about the program's own files, settings or resources."""
-    return bool(_LOCAL.search(line))
-
-
 def is_remote_error(line: str) -> bool:
     """Return whether an error is, or in the program's own words may be, about something that it calls."""
-    return is_network_error(line) or is_rejection(line) or bool(_REMOTE.search(line) and not is_local_error(line))
-
-
-def is_waiting(line: str) -> bool:
-    """Return whether a line says that the program waits for something."""
-    return bool(re.search("(?i)waiting|not ready|retry|timed out", line))
-
-
-def is_timeout(line: str) -> bool:
-    """Return whether a line says that an answer did not come in time."""
-    return bool(_TIMED_OUT.search(line))
-
-
-def is_malformed_address(line: str) -> bool:
-    """Return whether a line objects to the form of an address, and not to what happened when it was called."""
-    return bool(_MALFORMED_ADDRESS.search(line))
-
-
-def is_tolerated(line: str) -> bool:
-    """Return whether an error says itself that the program carries on without what failed."""
-    return bool(_TOLERATED.search(line))
-
-
-def is_rejection(line: str) -> bool:
-    """Return whether a line says that a server did not accept a credential."""
-    return bool(_REJECTED.search(line))
+    return bool(is_network_error(line) or is_rejection(line) or (_REMOTE.search(line) and not is_local_error(line)))
 
 
 def is_refused_login(line: str) -> bool:
     """Return whether a line records a failed login, and names nothing that the program itself calls."""
-    return is_rejection(line) and bool(_LOGIN.search(line)) and not _REMOTE.search(line)
+    return bool(is_rejection(line) and _LOGIN.search(line)) and not _REMOTE.search(line)
 
 
 def unknown_user(line: str) -> str:
@@ -232,14 +211,9 @@ def excerpt(records: Sequence[Record]) -> tuple[str, ...]:
     return tuple(shown)
 
 
-def is_unresolved(line: str) -> bool:
-    """Return whether a line says that a name did not resolve."""
-    return bool(_UNRESOLVED.search(line))
-
-
 def is_network_error(line: str) -> bool:
     """Return whether a line says that a name did not resolve, or that a connection failed."""
-    return is_unresolved(line) or bool(_UNREACHED.search(line))
+    return bool(is_unresolved(line) or _UNREACHED.search(line))
 
 
 def addresses(lines: Sequence[str]) -> Iterator[Address]:

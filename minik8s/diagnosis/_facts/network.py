@@ -1,6 +1,6 @@
 """The facts about traffic: a connection to a Service or an address, and the pods behind that."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import cached_property
 from typing import Literal, NamedTuple
 
@@ -30,23 +30,6 @@ class Endpoint(NamedTuple):
 def is_ready(endpoint: Object) -> bool:
     """Return whether an endpoint of an EndpointSlice is ready, which it is unless it says otherwise."""
     return (endpoint.get("conditions") or {}).get("ready") is not False
-
-
-def endpoints(service: Object, slices: Sequence[Object], port: Object) -> Iterator[Endpoint]:
-    """Yield the ready endpoints of a Service's port in its first IP family. Ports are matched by name."""
-    family = (service["spec"].get("ipFamilies") or ["IPv4"])[0]
-    for endpoint_slice in slices:
-        if endpoint_slice.get("addressType", family) != family and service["spec"].get("selector"):
-            continue
-        for offered in endpoint_slice.get("ports") or ():
-            if _port_key(offered) == _port_key(port) and offered.get("port"):
-                for entry in filter(is_ready, endpoint_slice.get("endpoints") or ()):
-                    pod = (entry.get("targetRef") or {}).get("name", "")
-                    yield Endpoint(entry["addresses"][0], offered["port"], pod, entry.get("nodeName", ""))
-
-
-def _port_key(port: Object) -> tuple[str, str]:
-    return port.get("name") or "", port.get("protocol", "TCP")
 
 
 def is_headless(service: Object) -> bool:
@@ -219,14 +202,11 @@ class Flow(Vertex):
         if other == ANYBODY:
             return self._verdict_for_anybody(applying, connection, namespaces)
         if policy := policies.allowing(applying, direction, connection, namespaces or {}):
-            return Verdict(
-                "ok",
-                f"{Ref.from_object(policy)} allows {other.name} on port {connection.port}",
-                Ref.from_object(policy),
-            )
+            ref = Ref.from_object(policy)
+            return Verdict("ok", f"{ref} allows {other.name} on port {connection.port}", ref)
         if namespaces is None and policies.needs_namespaces(applying, direction):
             return Verdict("unchecked", f"the {direction} rules of {own.name}: namespaces are unreadable", own.ref)
-        if not other.ip and policies.has_blocks(applying, direction, connection):
+        if not other.ip and policies.blocks(applying, direction, connection):
             return Verdict("unchecked", f"whether an ipBlock covers {other.name}: its address is unknown", own.ref)
         return Verdict("failed", denial=policies.denial(applying, direction, connection, namespaces or {}))
 
@@ -248,12 +228,7 @@ class Flow(Vertex):
     @cached_property
     def listeners(self) -> list["Listener"]:
         """What each pod that the packets go to listens on."""
-        targets = [(each, each.target.pod) for each in self.targets() if each.target.pod]
-        is_reported = self.port.protocol != "SCTP"
-        return [
-            Listener(pod, each, self.facts.sockets(pod) if is_reported else "SCTP is not reported")
-            for each, pod in targets
-        ]
+        return [Listener(self.facts, each.target.pod, each) for each in self.targets() if each.target.pod]
 
     @property
     def refusing(self) -> "Listener | None":
@@ -266,21 +241,23 @@ class Flow(Vertex):
         accepting = [listener for listener in self.listeners if listener.accepts]
         if refusing := self.refusing:
             wanted = f"{refusing.ip}:{refusing.port}/{self.port.protocol}"
-            message = f"{Ref.from_object(refusing.pod)} listens on {refusing.sockets.describe()}, not on {wanted}"
-            yield Hop("socket", Ref.from_object(refusing.pod), "failed", message)
+            message = f"{refusing.ref} listens on {refusing.sockets.describe()}, not on {wanted}"
+            yield Hop("socket", refusing.ref, "failed", message)
         elif accepting:
-            pod = Ref.from_object(accepting[0].pod)
+            pod = accepting[0].ref
             others = f", as do {len(accepting) - 1} more" if accepting[1:] else ""
             yield Hop("socket", pod, "ok", f"{pod} listens on {accepting[0].accepts}{others}")
         for each in [listener for listener in self.listeners if listener.why_unknown][:1]:
-            yield Hop("socket", Ref.from_object(each.pod), "unchecked", f"what pods listen on: {each.why_unknown}")
+            yield Hop("socket", each.ref, "unchecked", f"what pods listen on: {each.why_unknown}")
 
 
 class Listener:
     """What a pod listens on, against the address and port that a connection goes to."""
 
-    def __init__(self, pod: Object, connection: policies.Connection, sockets: Sockets | str) -> None:
+    def __init__(self, facts: Facts, pod: Object, connection: policies.Connection) -> None:
+        sockets = "SCTP is not reported" if connection.protocol == "SCTP" else facts.sockets(pod)
         self.pod = pod
+        self.ref = Ref.from_object(pod)
         self.ip = connection.target.ip
         self.port = connection.port
         self.why_unknown = sockets if isinstance(sockets, str) else ""
@@ -305,31 +282,24 @@ class Direct(Flow):
         return [] if self.outside else self.to([self.obj])
 
 
+def connections(
+    facts: Facts, service: Object, number: int, client: Peer = ANYBODY, *, is_felt: bool = True, protocol: str = ""
+) -> list[Edge]:
+    """Return edges to a Service's port by its number, or to all its ports for 0."""
+    if service["spec"].get("type") == "ExternalName":
+        return [Edge(Alias.at(facts, service, number, client, is_felt))]
+    chosen = [port for port in ports_of(service) if number in (0, port.number) and protocol in ("", port.protocol)]
+    if number and (not chosen or (is_headless(service) and client.pod)):
+        # A client of a headless Service connects to the pod, whatever the Service's ports say.
+        chosen = [Port(number, chosen[0].protocol if chosen else protocol or "TCP", number)]
+    elif is_headless(service) and not number:
+        client = ANYBODY
+    edges = [Edge(Connection.at(facts, service, port, client, is_felt)) for port in chosen]
+    return [] if is_node_dns(service) else edges or [Edge(Backends.at(facts, service))]
+
+
 class Connection(Flow):
     """A connection to one port of the Service ``obj``."""
-
-    @classmethod
-    def edges_to(
-        cls,
-        facts: Facts,
-        service: Object,
-        number: int,
-        client: Peer = ANYBODY,
-        *,
-        is_felt: bool = True,
-        protocol: str = "",
-    ) -> list[Edge]:
-        """Return edges to a Service's port by its number, or to all its ports for 0."""
-        if service["spec"].get("type") == "ExternalName":
-            return [Edge(Alias.at(facts, service, number, client, is_felt))]
-        chosen = [port for port in ports_of(service) if number in (0, port.number) and protocol in ("", port.protocol)]
-        if number and (not chosen or (is_headless(service) and client.pod)):
-            # A client of a headless Service connects to the pod, whatever the Service's ports say.
-            chosen = [Port(number, chosen[0].protocol if chosen else protocol or "TCP", number)]
-        elif is_headless(service) and not number:
-            client = ANYBODY
-        edges = [Edge(cls.at(facts, service, port, client, is_felt)) for port in chosen]
-        return [] if is_node_dns(service) else edges or [Edge(Backends.at(facts, service))]
 
     @property
     def backends(self) -> Backends:
@@ -343,12 +313,19 @@ class Connection(Flow):
 
     @cached_property
     def ready(self) -> list[Endpoint]:
-        """The port's ready endpoints."""
-        slices = self.backends.slices or []
-        entry = {"name": self.port.name, "protocol": self.port.protocol, "port": self.port.number}
-        if self.port.entry is None:
-            slices = [{**endpoint_slice, "ports": [entry]} for endpoint_slice in slices if self.is_offered]
-        return list(endpoints(self.obj, slices, entry))
+        """The port's ready endpoints in the Service's first IP family."""
+        family = (self.spec.get("ipFamilies") or ["IPv4"])[0]
+        endpoints = []
+        for each in self.backends.slices or ():
+            if each.get("addressType", family) != family and self.spec.get("selector"):
+                continue
+            by_name = {(p.get("name") or "", p.get("protocol", "TCP")): p.get("port") for p in each.get("ports") or ()}
+            number = self.port.number if self.port.entry is None else by_name.get((self.port.name, self.port.protocol))
+            if number and self.is_offered:
+                for entry in filter(is_ready, each.get("endpoints") or ()):
+                    pod = (entry.get("targetRef") or {}).get("name", "")
+                    endpoints.append(Endpoint(entry["addresses"][0], number, pod, entry.get("nodeName", "")))
+        return endpoints
 
     def targets(self) -> list[policies.Connection]:
         serving = self.backends.serving
@@ -406,7 +383,7 @@ class Alias(Vertex):
 
     def edges(self) -> Iterator[Edge]:
         for service in filter(None, (self.facts.get(link.ref) for link in self.links())):
-            yield from Connection.edges_to(self.facts, service, self.number, self.client, is_felt=self.is_felt)
+            yield from connections(self.facts, service, self.number, self.client, is_felt=self.is_felt)
 
     def hops(self) -> Iterator[Hop]:
         if self.is_complete:
@@ -422,7 +399,7 @@ class Service(Vertex):
     is_on_path = True
 
     def edges(self) -> Iterator[Edge]:
-        yield from Connection.edges_to(self.facts, self.obj, 0, is_felt=self.is_asked_about)
+        yield from connections(self.facts, self.obj, 0, is_felt=self.is_asked_about)
         if self.spec.get("type") == "LoadBalancer" and not status.addresses(self.obj):
             yield from self.to_components("cloud")
         if self.is_asked_about:

@@ -83,17 +83,23 @@ def rules(policies: Sequence[Object], direction: str) -> Iterator[tuple[Object, 
         yield from ((policy, index, rule) for index, rule in enumerate(policy["spec"].get(direction) or ()))
 
 
+def peers(policies: Sequence[Object], direction: str) -> Iterator[tuple[str, Object, Object]]:
+    """Yield the field, the rule and the value of each entry of ``from`` or ``to``."""
+    for _, index, rule in rules(policies, direction):
+        for number, peer in enumerate(rule.get(_PEERS[direction]) or ()):
+            yield f"spec.{direction}[{index}].{_PEERS[direction]}[{number}]", rule, peer
+
+
 def needs_namespaces(policies: Sequence[Object], direction: str) -> bool:
     """Return whether a rule selects namespaces by more than their name, so that their labels must be read."""
-    peers = (peer for _, _, rule in rules(policies, direction) for peer in rule.get(_PEERS[direction]) or ())
-    keys = (r.key for peer in peers for r in from_label_selector(peer.get("namespaceSelector") or {}).requirements)
-    return any(key != _NAME_LABEL for key in keys)
+    spaces = (from_label_selector(peer.get("namespaceSelector") or {}) for _, _, peer in peers(policies, direction))
+    return any(requirement.key != _NAME_LABEL for selector in spaces for requirement in selector.requirements)
 
 
-def has_blocks(policies: Sequence[Object], direction: str, connection: Connection) -> bool:
-    """Return whether a rule for the connection's port has an ipBlock, so that the other end's address matters."""
-    fitting = (rule for _, _, rule in rules(policies, direction) if has_port(rule, connection))
-    return any(peer.get("ipBlock") for rule in fitting for peer in rule.get(_PEERS[direction]) or ())
+def blocks(policies: Sequence[Object], direction: str, connection: Connection) -> list[str]:
+    """Return the ipBlocks of the rules for the connection's port. With any, the other end's address matters."""
+    fitting = (peer for _, rule, peer in peers(policies, direction) if has_port(rule, connection))
+    return [peer["ipBlock"]["cidr"] for peer in fitting if peer.get("ipBlock")]
 
 
 def has_port(rule: Object, connection: Connection) -> bool:
@@ -172,8 +178,8 @@ def describe_rule(policy: Object, index: int, direction: str) -> str:
     rule = policy["spec"][direction][index]
     entries = [_describe_entry(entry, meta.namespace(policy)) for entry in rule.get(_PEERS[direction]) or ()]
     ports = [f"{p.get('port', 'any port')}/{p.get('protocol', 'TCP')}" for p in rule.get("ports") or ()]
-    peers = f"{_PEERS[direction]} {' or '.join(entries) or 'anywhere'}"
-    return f"{Ref.from_object(policy)} {direction}[{index}] allows {', '.join(ports) or 'all ports'} {peers}"
+    others = f"{_PEERS[direction]} {' or '.join(entries) or 'anywhere'}"
+    return f"{Ref.from_object(policy)} {direction}[{index}] allows {', '.join(ports) or 'all ports'} {others}"
 
 
 def admits_somebody(
@@ -227,10 +233,8 @@ def dns_denial(policies: Sequence[Object], pod: Object, server: Peer, namespaces
     query = Connection(Peer.for_pod(pod), server, DNS_PORT, "UDP")
     if not policies or allowing(policies, EGRESS, query, namespaces):
         return None
-    if not server.ip and has_blocks(policies, EGRESS, query):
-        blocks = (peer.get("ipBlock") for _, _, rule in rules(policies, EGRESS) for peer in rule.get("to") or ())
-        if any(not block["cidr"].endswith("/32") for block in blocks if block):
-            return None
+    if not server.ip and any(not cidr.endswith("/32") for cidr in blocks(policies, EGRESS, query)):
+        return None
     return denial(policies, EGRESS, query, namespaces)
 
 

@@ -17,7 +17,7 @@ from minik8s.diagnosis._facts import calls, certificates, names, network, podspe
 from minik8s.diagnosis._facts.calls import Call
 from minik8s.diagnosis._facts.gateways import Gateway, HTTPRoute, Ingress
 from minik8s.diagnosis._facts.graph import Edge, Relation, Vertex
-from minik8s.diagnosis._facts.network import Connection, Direct, Port
+from minik8s.diagnosis._facts.network import Direct, Port, connections
 from minik8s.diagnosis._facts.policies import ANYBODY, Peer
 from minik8s.diagnosis._facts.routing import Route
 from minik8s.diagnosis._facts.store import Facts
@@ -218,10 +218,10 @@ class Request(Vertex):
             addresses = [*(spec.get("clusterIPs") or ()), *(spec.get("externalIPs") or ()), *status.addresses(service)]
             has_port = any(port.number == number for port in network.ports_of(service))
             if self.ip in addresses and (has_port or not names.is_local(self.ip)):
-                return Connection.edges_to(self.facts, service, number, protocol=self.url.protocol)
+                return connections(self.facts, service, number, protocol=self.url.protocol)
             for port in network.ports_of(service) if self.node or names.is_local(self.ip) else ():
                 if port.node_port == number:
-                    return Connection.edges_to(self.facts, service, port.number, Peer("a client outside the cluster"))
+                    return connections(self.facts, service, port.number, Peer("a client outside the cluster"))
         for pod in self.facts.widest("Pod", self.home):
             is_on_node = self.node and pod["spec"].get("nodeName") == meta.name(self.node)
             held = [p["containerPort"] for p in podspec.ports(pod) if is_on_node and p.get("hostPort") == number]

@@ -1,6 +1,5 @@
 """Reads the rules of Ingresses and HTTPRoutes, and matches a request to them."""
 
-import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -125,10 +124,3 @@ def match(routes: Sequence[Route], host: str, path: str) -> Route | None:
 
     fitting = [route for route in routes if route.has_host(host) and route.has_path(path) and not route.conditional]
     return min(fitting, key=rank, default=None)
-
-
-def logged_not_found(route: Route, lines: Sequence[str]) -> str:
-    """Return the access log's last line about the route's prefix if it has a 404, and no such line has a success."""
-    pattern = re.compile(rf'GET {re.escape(route.path.rstrip("/"))}(?:[/?]\S*)? HTTP/[\d.]+"? (\d\d\d)')
-    answers = [logged for logged in map(pattern.search, lines) if logged]
-    return answers[-1].string if answers and all(logged[1] == "404" for logged in answers) else ""

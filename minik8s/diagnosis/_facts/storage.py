@@ -4,12 +4,11 @@ from collections.abc import Iterator
 
 from minik8s.apimachinery import meta, quantity, selectors
 from minik8s.apimachinery.meta import Object
+from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import podspec
 from minik8s.diagnosis._facts.graph import Edge, Link, Relation, Vertex
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import last_event
-
-_VOLUMES_SHOWN = 5
 
 
 class Claim(Vertex):
@@ -69,15 +68,47 @@ class Claim(Vertex):
 
     def misfits(self, volume: Object) -> list[str]:
         """Return why a volume does not fit it."""
-        return list(_misfits(self.obj, volume))
+        offered = volume["spec"]
+        reasons = []
+        if (holder := offered.get("claimRef")) and holder.get("uid", meta.uid(self.obj)) != meta.uid(self.obj):
+            released = "its claimRef names a deleted claim (remove it to reuse the volume)"
+            reasons.append(
+                released if (volume.get("status") or {}).get("phase") == "Released" else "another claim has it"
+            )
+        elif holder and (holder.get("namespace"), holder.get("name")) != (self.namespace, self.name):
+            reasons.append(f"its claimRef reserves it for {holder.get('namespace')}/{holder.get('name')}")
+        if quantity.compare(offered["capacity"]["storage"], self.spec["resources"]["requests"]["storage"]) < 0:
+            reasons.append("it is too small")
+        if lacking := set(self.spec.get("accessModes") or ()) - set(offered.get("accessModes") or ()):
+            reasons.append(f"it lacks the access mode {', '.join(sorted(lacking))}")
+        for field in ("storageClassName", "volumeMode"):
+            if (self.spec.get(field) or "") != (offered.get(field) or ""):
+                reasons.append(f"its {field} differs")
+        if not (selector := selectors.from_label_selector(self.spec.get("selector") or {})).matches(
+            meta.labels(volume)
+        ):
+            reasons.append(f"its labels do not match the selector {selector}")
+        return reasons
 
     def candidates(self) -> list[Object]:
         """Return the volumes that come closest to fitting it."""
-        return sorted(self.facts.all("PersistentVolume"), key=lambda each: _distance(self.obj, each))[:_VOLUMES_SHOWN]
+        return sorted(self.facts.all("PersistentVolume"), key=self._distance)[: _wording.SHOWN]
+
+    def _distance(self, volume: Object) -> tuple[bool, bool, int]:
+        is_other_class = volume["spec"].get("storageClassName", "") != self.class_name
+        return (volume.get("status") or {}).get("phase") == "Bound", is_other_class, len(self.misfits(volume))
 
     def comparison(self, volumes: list[Object]) -> list[str]:
         """Return lines that set what it asks for against what some volumes offer."""
-        return _compare(self.obj, volumes)
+        lines = [f"the claim asks for {_terms(self.obj, self.spec['resources']['requests'])}"]
+        for volume in volumes:
+            phase = (volume.get("status") or {}).get("phase")
+            lines.append(
+                f"persistentvolume/{meta.name(volume)} is {phase}: {_terms(volume, volume['spec']['capacity'])}"
+            )
+            if misfits := self.misfits(volume):
+                lines.append(f"  it does not fit: {' and '.join(misfits)}")
+        return lines
 
     def edges(self) -> Iterator[Edge]:
         if self.phase != "Bound":
@@ -88,43 +119,6 @@ class Claim(Vertex):
     def summary(self) -> str:
         volume = f" to persistentvolume/{self.spec.get('volumeName')}" if self.phase == "Bound" else ""
         return f"is {self.phase}{volume}"
-
-
-def _distance(claim: Object, volume: Object) -> tuple[bool, bool, int]:
-    """Return a sort key by which the volumes that come closest to fitting a claim are first."""
-    is_bound = (volume.get("status") or {}).get("phase") == "Bound"
-    is_other_class = volume["spec"].get("storageClassName", "") != claim["spec"].get("storageClassName", "")
-    return is_bound, is_other_class, len(list(_misfits(claim, volume)))
-
-
-def _compare(claim: Object, volumes: list[Object]) -> list[str]:
-    lines = [f"the claim asks for {_terms(claim, claim['spec']['resources']['requests'])}"]
-    for volume in volumes:
-        phase = (volume.get("status") or {}).get("phase")
-        lines.append(f"persistentvolume/{meta.name(volume)} is {phase}: {_terms(volume, volume['spec']['capacity'])}")
-        if misfits := list(_misfits(claim, volume)):
-            lines.append(f"  it does not fit: {' and '.join(misfits)}")
-    return lines
-
-
-def _misfits(claim: Object, volume: Object) -> Iterator[str]:
-    wanted = claim["spec"]
-    offered = volume["spec"]
-    if (holder := offered.get("claimRef")) and holder.get("uid", meta.uid(claim)) != meta.uid(claim):
-        is_released = (volume.get("status") or {}).get("phase") == "Released"
-        released = "its claimRef names a deleted claim (remove it to reuse the volume)"
-        yield released if is_released else "another claim has it"
-    elif holder and (holder.get("namespace"), holder.get("name")) != (meta.namespace(claim), meta.name(claim)):
-        yield f"its claimRef reserves it for {holder.get('namespace')}/{holder.get('name')}"
-    if quantity.compare(offered["capacity"]["storage"], wanted["resources"]["requests"]["storage"]) < 0:
-        yield "it is too small"
-    if lacking := set(wanted.get("accessModes") or ()) - set(offered.get("accessModes") or ()):
-        yield f"it lacks the access mode {', '.join(sorted(lacking))}"
-    for field in ("storageClassName", "volumeMode"):
-        if (wanted.get(field) or "") != (offered.get(field) or ""):
-            yield f"its {field} differs"
-    if wanted.get("selector") and not selectors.from_label_selector(wanted["selector"]).matches(meta.labels(volume)):
-        yield f"its labels do not match the selector {selectors.from_label_selector(wanted['selector'])}"
 
 
 def _terms(obj: Object, size: Object) -> str:

@@ -4,13 +4,13 @@ Vertices and rules are plain functions of :class:`Facts`. One that needs somethi
 :class:`Unread`, and :func:`settled` reads it and calls the function again. So neither does any I/O of its own.
 """
 
-from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any, TypeVar
 
 from minik8s.apimachinery import hollow, meta
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.resources import RESOURCES
 from minik8s.componentbase.world import current_world
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._sockets import Sockets
@@ -24,26 +24,9 @@ _U = TypeVar("_U")
 
 #: A survey reads the logs of up to this many failing pods, and of as many ready ones.
 _SURVEY_LOGS = 50
-_KINDS = {
-    "apps/v1": "Deployment ReplicaSet StatefulSet DaemonSet",
-    "batch/v1": "Job CronJob",
-    "autoscaling/v2": "HorizontalPodAutoscaler",
-    "policy/v1": "PodDisruptionBudget",
-    "networking.k8s.io/v1": "Ingress IngressClass NetworkPolicy ServiceCIDR",
-    "discovery.k8s.io/v1": "EndpointSlice",
-    "gateway.networking.k8s.io/v1": "Gateway GatewayClass HTTPRoute",
-    "rbac.authorization.k8s.io/v1": "Role ClusterRole RoleBinding ClusterRoleBinding",
-    "storage.k8s.io/v1": "StorageClass",
-    "scheduling.k8s.io/v1": "PriorityClass",
-    "node.k8s.io/v1": "RuntimeClass",
-    "coordination.k8s.io/v1": "Lease",
-    "resource.k8s.io/v1": "ResourceClaim ResourceClaimTemplate DeviceClass",
-    "apiregistration.k8s.io/v1": "APIService",
-    "apiextensions.k8s.io/v1": "CustomResourceDefinition",
-    "admissionregistration.k8s.io/v1": "MutatingWebhookConfiguration ValidatingWebhookConfiguration "
-    "MutatingAdmissionPolicy MutatingAdmissionPolicyBinding ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding",
-}
-_VERSIONS = {kind: version for version, kinds in _KINDS.items() for kind in kinds.split()}
+#: A kind that is served in several versions is read in its first.
+_VERSIONS = {resource.kind: resource.api_version for resource in reversed(RESOURCES)}
+_VERSIONS |= dict.fromkeys(("Gateway", "GatewayClass", "HTTPRoute"), "gateway.networking.k8s.io/v1")
 
 
 def version_of(kind: str) -> str:
@@ -93,8 +76,7 @@ class Facts:
         self.unchecked: dict[str, None] = {}
         self.vertices: dict[object, Any] = {}
         self._known: dict[Hashable, Any] = {}
-        self._logged: dict[Ref, bool] = {}
-        self._logs_read: Counter[bool] = Counter()
+        self._logged: dict[str, set[Ref]] = {"ready": set(), "failing": set()}
 
     def read(self, key: Hashable, load: Callable[[Reader], Awaitable[_T]], unknown: _U) -> _T | _U:
         """Return the fact named ``key``. Raises :class:`Unread` if ``load`` must be awaited first."""
@@ -118,10 +100,9 @@ class Facts:
             facts._known["items", kind, "", ""] = objects
             facts._known["items", kind, meta.namespace(obj) if obj else "", ""] = objects
         if obj:
-            facts._known["events", Ref.from_object(obj)] = list(events)
-            facts._known["warnings", Ref.from_object(obj)] = [
-                event for event in events if event.get("type") == "Warning"
-            ]
+            ref = Ref.from_object(obj)
+            facts._known["events", ref] = list(events)
+            facts._known["warnings", ref] = [event for event in events if event.get("type") == "Warning"]
         return facts
 
     def assume_object(self, ref: Ref, obj: Object | None) -> None:
@@ -136,6 +117,13 @@ class Facts:
     def get(self, ref: Ref) -> Object | None:
         """Return an object, or None if it is missing or unreadable."""
         return self.read(ref, lambda reader: reader.get(ref), None) if ref.name else None
+
+    def controller(self, obj: Object, *kinds: str) -> Object | None:
+        """Return an object's controller, if it is of one of these kinds."""
+        owner = meta.controller_of(obj)
+        if not owner or owner["kind"] not in kinds:
+            return None
+        return self.get(ref_to(owner["kind"], owner["name"], meta.namespace(obj)))
 
     def is_missing(self, ref: Ref) -> bool:
         """Return whether the server says that an object does not exist."""
@@ -204,14 +192,11 @@ class Facts:
         ref = Ref.from_object(pod)
         if self._is_hollow(pod):
             return ()
-        is_ready = meta.condition_is_true(pod, "Ready")
-        if ref not in self._logged:
-            self._logs_read[is_ready] += 1
-            self._logged[ref] = not self.is_survey or self._logs_read[is_ready] <= _SURVEY_LOGS
-        if not self._logged[ref]:
-            state = "ready" if is_ready else "failing"
+        state = "ready" if meta.condition_is_true(pod, "Ready") else "failing"
+        if self.is_survey and len(self._logged[state] | {ref}) > _SURVEY_LOGS:
             self.skip(f"the logs of more than {_SURVEY_LOGS} {state} workloads: ask about one by name")
             return ()
+        self._logged[state].add(ref)
         key = ("log", ref, name, count, previous)
         return self.read(key, lambda reader: reader.records(pod, name, count, previous=previous), ())
 

@@ -46,17 +46,19 @@ def _with_facts(verdict: nodeverdicts.NodeRejection, pod: Object, nodes: dict[st
     return [NodeVerdict(verdict.reasons, tuple(names), len(names), facts) for facts, names in by_facts.items()]
 
 
+def untolerated(node: Object, pod_spec: Object) -> Iterator[str]:
+    """Yield the taints that keep a pod off a node."""
+    for taint in node["spec"].get("taints") or ():
+        if taint["effect"] != "PreferNoSchedule" and not tolerations.matching(pod_spec.get("tolerations") or (), taint):
+            yield f"{taint['key']}{'=' + taint['value'] if taint.get('value') else ''}:{taint['effect']}"
+
+
 def _fact(reason: str, pod: Object, node: Object) -> str:
     if reason.startswith("Insufficient ") or reason == "Too many pods":
         resource = reason.rpartition(" ")[2]
         return f"allocatable {resource}: {((node.get('status') or {}).get('allocatable') or {}).get(resource, 0)}"
     if "untolerated taint" in reason:
-        return ", ".join(
-            f"{taint['key']}{'=' + taint['value'] if taint.get('value') else ''}:{taint['effect']}"
-            for taint in node["spec"].get("taints") or ()
-            if taint["effect"] != "PreferNoSchedule"
-            and not tolerations.matching(pod["spec"].get("tolerations") or (), taint)
-        )
+        return ", ".join(untolerated(node, pod["spec"]))
     if "node affinity/selector" in reason:
         labels = meta.labels(node)
         wanted = pod["spec"].get("nodeSelector") or {}

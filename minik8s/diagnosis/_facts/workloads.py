@@ -98,8 +98,7 @@ def owned(facts: Facts, owner: Object, kind: str) -> list[Object]:
 
 def serving_predecessor(facts: Facts, replica_set: Object) -> Object | None:
     """Return the latest older ReplicaSet of the same Deployment that still has ready pods."""
-    owner = meta.controller_of(replica_set)
-    if not owner or not (deployment := facts.get(ref_to(owner["kind"], owner["name"], meta.namespace(replica_set)))):
+    if not (deployment := facts.controller(replica_set, "Deployment")):
         return None
 
     def number(obj: Object) -> int:

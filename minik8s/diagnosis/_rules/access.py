@@ -105,9 +105,7 @@ def wrong_api_group(it: Role) -> Seen:
         is_plausible = all("." not in group or any(group == each for each, _ in served) for group in groups)
         if homes and is_plausible and not any(_grants(it.obj, home, plural) for home in homes):
             shown = [f'"{group}"' for group in groups]
-            yield seen(
-                None, SUSPECT, field=f"rules[{index}].apiGroups", plural=plural, home=f'"{homes[0]}"', groups=shown
-            )
+            yield seen(SUSPECT, field=f"rules[{index}].apiGroups", plural=plural, home=f'"{homes[0]}"', groups=shown)
 
 
 @cause("{reason}")
@@ -119,11 +117,11 @@ def misspelt_rule(it: Role) -> Seen:
         for group, meant in ((group, plural.lower() + end) for group in groups for end in ("", "s", "es")):
             if (group, meant) in it.facts.served() and not _grants(it.obj, group, meant):
                 field = f"rules[{index}].resources"
-                yield seen(None, SUSPECT, field=field, reason="UnknownResource", plural=plural, meant=meant)
+                yield seen(SUSPECT, field=field, reason="UnknownResource", plural=plural, meant=meant)
     for index, rule in enumerate(it.rules):
         for verb in rule.get("verbs") or () if rule.get("resources") else ():
             if verb.lower() in (*_VERBS, "read", "write") and verb not in _VERBS:
-                yield seen(None, SUSPECT, field=f"rules[{index}].verbs", reason="UnknownVerb", verb=verb)
+                yield seen(SUSPECT, field=f"rules[{index}].verbs", reason="UnknownVerb", verb=verb)
 
 
 @note("no binding grants it to anybody")
@@ -144,7 +142,7 @@ def role_not_found(it: Binding) -> Seen:
     if not access.is_built_in(it.obj) and it.facts.is_missing(ref):
         other = ref_to("ClusterRole", ref.name) if ref.namespace else ref_to("Role", ref.name, it.namespace)
         twin = it.facts.get(other) if it.namespace else None
-        yield seen(None, SUSPECT, field="roleRef", missing=ref, twin=twin, **({} if twin else it.facts.near_miss(ref)))
+        yield seen(SUSPECT, field="roleRef", missing=ref, twin=twin, **({} if twin else it.facts.near_miss(ref)))
 
 
 @cause("SubjectKindMismatch")
@@ -156,7 +154,7 @@ def subject_kind(it: Binding) -> Seen:
     for index, subject in enumerate(it.obj.get("subjects") or () if it.namespace else ()):
         accounts = map(meta.name, it.facts.all("ServiceAccount", it.namespace))
         if subject["kind"] == "User" and subject["name"] not in bound and subject["name"] in accounts:
-            yield seen(None, SUSPECT, field=f"subjects[{index}].kind", name=subject["name"])
+            yield seen(SUSPECT, field=f"subjects[{index}].kind", name=subject["name"])
 
 
 @cause("ClusterScopedResource")
@@ -170,7 +168,7 @@ def cluster_scoped(it: Binding) -> Seen:
         cluster_wide = [plural for group, plural in named if it.facts.served().get((group, plural)) is False]
         useless = [plural for plural in cluster_wide if plural != "namespaces"]
         if useless and (role["kind"] == "Role" or len(useless) == len(named)):
-            yield seen(None, SUSPECT, role=role, resources=useless)
+            yield seen(SUSPECT, role=role, resources=useless)
 
 
 @cause("UntrustedCertificate")
@@ -203,7 +201,7 @@ def webhook_idle(it: Webhooks) -> Seen:
     """No webhook of a configuration selects any namespace."""
     namespaces = it.facts.namespaces()
     if it.hooks and namespaces and not any(hook.covers(name) for hook in it.hooks for name in namespaces):
-        yield seen(None, SUSPECT, field="webhooks[0].namespaceSelector")
+        yield seen(SUSPECT, field="webhooks[0].namespaceSelector")
 
 
 @cause("NotBound")
@@ -213,7 +211,7 @@ def policy_unbound(it: AdmissionPolicy) -> Seen:
     """No binding names an admission policy."""
     bindings = it.facts.items(f"{it.ref.kind}Binding", version=it.ref.api_version)
     if bindings is not None and all(binding["spec"].get("policyName") != it.name for binding in bindings):
-        yield seen(None, SUSPECT)
+        yield seen(SUSPECT)
 
 
 @note("{warning[fieldRef]}: {warning[warning]}")

@@ -1,7 +1,5 @@
 """Rules about any object, about deletions, nodes and federation, and about the cluster's own processes."""
 
-from typing import Any
-
 from minik8s.apimachinery import meta
 from minik8s.diagnosis._facts import podspec, status
 from minik8s.diagnosis._facts.access import Api
@@ -79,7 +77,7 @@ def dangling_link(it: Vertex) -> Seen:
             near = it.facts.near_miss(link.ref, it.ref)
             edge = (it.ref, link.ref) if link.hop else (None, None)
             values = {"link": link, "missing": link.ref, "home": home, **near}
-            yield seen(None, firm_if(link.is_vital), field=link.field, hop=link.hop, edge=edge, **values)
+            yield seen(firm_if(link.is_vital), field=link.field, hop=link.hop, edge=edge, **values)
 
 
 @cause("{reason}", proximate=True)
@@ -91,9 +89,9 @@ def bad_condition(it: Other | Api | Autoscaler | Gateway | HTTPRoute) -> Seen:
     hop = "route" if isinstance(it, Gateway | HTTPRoute) else ""
     for bad in (condition for condition in conditions if status.is_good(condition) is False):
         reason = str(bad.get("reason") or bad.get("type"))
-        values: dict[str, Any] = {"type": str(bad.get("type")), "state": str(bad.get("status")), "reason": reason}
+        values = {"type": str(bad.get("type")), "state": str(bad.get("status")), "reason": reason}
         weight = firm_if(reason != "ScalingDisabled")
-        yield seen(None, weight, hop=hop, message=bad.get("message"), remedy=_GATEWAY_ADVICE.get(reason), **values)
+        yield seen(weight, hop=hop, message=bad.get("message"), remedy=_GATEWAY_ADVICE.get(reason), **values)
     if all(status.is_good(each) is None for each in conditions) and str(it.status.get("phase")).lower() in _BAD_PHASES:
         yield seen(reason=it.status["phase"], message=it.status.get("message"))
 
@@ -162,10 +160,10 @@ def finalizer(it: Deleted) -> Seen:
     """A finalizer holds a deleted object."""
     for name in meta.finalizers(it.obj):
         until, remedy = _BUILT_IN.get(name, ("", ""))
-        yield seen(None, firm_if(it.is_stuck), finalizer=name, until=until, remedy=remedy)
+        yield seen(firm_if(it.is_stuck), finalizer=name, until=until, remedy=remedy)
     for name in it.spec.get("finalizers") or () if it.ref.kind == "Namespace" else ():
         if name != "kubernetes":
-            yield seen(None, firm_if(it.is_stuck), finalizer=name, in_spec=True)
+            yield seen(firm_if(it.is_stuck), finalizer=name, in_spec=True)
 
 
 @cause("{reason}", proximate=True)
@@ -176,17 +174,12 @@ def namespace_content(it: Deleted) -> Seen:
     """A deleted namespace still has content, or an API fails to list it."""
     conditions = status.conditions(it.obj) if it.ref.kind == "Namespace" else []
     reported = {each["type"]: each.get("message", "") for each in conditions if each["status"] == "True"}
+    weight = firm_if(it.is_stuck)
     for kind in (each for each in reported if each.endswith("Failure")):
-        yield seen(None, firm_if(it.is_stuck), reason=kind, failure=reported[kind])
+        yield seen(weight, reason=kind, failure=reported[kind])
     remaining = [message for kind, message in reported.items() if kind.endswith("Remaining")]
     if remaining or (it.ref.kind == "Namespace" and it.holders):
-        yield seen(
-            None,
-            firm_if(it.is_stuck),
-            reason="NamespaceContentRemaining",
-            remaining=remaining,
-            is_reported=bool(reported),
-        )
+        yield seen(weight, reason="NamespaceContentRemaining", remaining=remaining, is_reported=bool(reported))
 
 
 @symptom("Terminating")
@@ -196,7 +189,7 @@ def namespace_content(it: Deleted) -> Seen:
 def terminating(it: Deleted) -> Seen:
     """A deleted pod has not stopped, or nothing is seen to hold a deleted object."""
     if it.is_stopping or not (any(finalizer.function(it)) or any(namespace_content.function(it))):
-        yield seen(None, firm_if(it.is_stuck))
+        yield seen(firm_if(it.is_stuck))
 
 
 # -- nodes and components ---------------------------------------------------------------------------------------------
@@ -312,15 +305,13 @@ def not_propagated(it: Federated) -> Seen:
     """A federated object has no binding, or is not placed or applied."""
     if not it.binding and it.is_readable:
         yield seen(reason="NotPropagated")
+    unreported = {"reason": "Applying", "message": "it has no status yet"}
     for kind in ("Scheduled", "FullyApplied") if it.binding else ():
-        condition = meta.get_condition(it.binding or {}, kind) or {
-            "reason": "Applying",
-            "message": "it has no status yet",
-        }
+        condition = meta.get_condition(it.binding or {}, kind) or unreported
         if condition.get("status") != "True":
             reason = condition.get("reason", kind)
             yield seen(
-                it.binding, reason=reason, message=condition.get("message") or reason, remedy=_ADVICE.get(reason)
+                obj=it.binding, reason=reason, message=condition.get("message") or reason, remedy=_ADVICE.get(reason)
             )
             return
 

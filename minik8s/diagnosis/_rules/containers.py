@@ -2,7 +2,6 @@
 
 import re
 import signal
-from typing import Any
 
 from minik8s.apimachinery import meta, quantity
 from minik8s.diagnosis._facts import access, logs, network, podspec
@@ -32,6 +31,7 @@ _BLOCKED = {
 }
 _EXIT_CODES = {126: "the command is not executable", 127: "the command was not found"}
 _EXIT_CODES |= {128 + each: f"it was ended by {each.name}" for each in signal.Signals}
+_MEMORY_LIMIT = "resources.limits.memory"
 #: No runtime can start a container in less memory.
 _LEAST_MEMORY = 1 << 20
 #: A container is held back if it runs into its CPU limit in this share of at least this many periods.
@@ -82,7 +82,7 @@ def exits(it: Container) -> Seen:
         code = it.ended.get("exitCode", 0)
         failure = it.probe and it.probe.failure
         yield seen(
-            weight=firm_if(it.state is State.CRASHING or it.restarts > 1, SUSPECT if it.is_oom_killed else HINT),
+            firm_if(it.state is State.CRASHING or it.restarts > 1, SUSPECT if it.is_oom_killed else HINT),
             reason=reason if it.state is State.CRASHING else "Restarted",
             code=code,
             how=it.ended.get("reason", "Error"),
@@ -136,7 +136,7 @@ def logs_errors(it: Container) -> Seen:
         is_failing = is_repeated or len(it.recent(requests)) >= logs.MANY
         lines = [record.text for record in (*requests[-1:], *it.logged_errors[-2:])]
         yield seen(
-            weight=firm_if(is_failing, HINT),
+            firm_if(is_failing, HINT),
             reason="RequestsFail" if requests else "LogError",
             since=meta.format_time(failures[0].time),
             last=meta.format_time(failures[-1].time),
@@ -181,7 +181,7 @@ def memory_unit(it: Container | Pod) -> Seen:
     for container in it.containers if isinstance(it, Pod) else [it]:
         limit = podspec.limit(container.spec, "memory")
         if limit and is_stuck and 0 < quantity.value(limit) < _LEAST_MEMORY:
-            field = container.field("resources.limits.memory")
+            field = _MEMORY_LIMIT if container is it else container.field_path(_MEMORY_LIMIT)
             yield seen(field=field, limit=limit, is_milli="m" in limit, number=limit.rstrip("mkKi"))
 
 
@@ -195,11 +195,11 @@ def changed_by_admission(it: Container) -> Seen:
     if it.state is State.FINE and not it.lines:
         return
     changes = [change for change in it.drift if not change.field.startswith("resources") or change.before]
-    lowered = [change for change in changes if change.field == "resources.limits.memory" and it.is_oom_killed]
+    lowered = [change for change in changes if change.field == _MEMORY_LIMIT and it.is_oom_killed]
     blamed = [each for each in changes if each.field == "image" or it.line(re.escape(each.after or each.before))]
     if changes and (lowered or blamed or not it.is_oom_killed):
         mutators = access.mutators(it.facts, it.namespace)
-        yield seen(weight=firm_if(lowered or blamed, HINT), changes=lowered or blamed or changes, mutators=mutators)
+        yield seen(firm_if(lowered or blamed, HINT), changes=lowered or blamed or changes, mutators=mutators)
 
 
 @refinement("OOMKilled")
@@ -212,8 +212,8 @@ def out_of_memory(it: Container) -> Seen:
     if it.has_exited and it.is_oom_killed:
         defaults = meta.annotations(it.obj).get("kubernetes.io/limit-ranger", "")
         yield seen(
-            weight=firm_if(it.state is State.CRASHING or it.restarts > 1),
-            field=it.field("resources.limits.memory"),
+            firm_if(it.state is State.CRASHING or it.restarts > 1),
+            field=_MEMORY_LIMIT,
             limit=podspec.limit(it.spec, "memory"),
             is_default=f"memory limit for container {it.name}" in defaults,
         )
@@ -228,7 +228,7 @@ def process_out_of_memory(it: Container) -> Seen:
     if (limit := podspec.limit(it.spec, "memory")) and (it.state is not State.FINE or it.lines):
         line = it.line(r"\bKilled$|OutOfMemory|out of memory|MemoryError|cannot allocate mem")
         if (kills := bool(it.counters.get("oom_events_total"))) or line:
-            yield seen(field=it.field("resources.limits.memory"), limit=limit, kills=kills, log=[line])
+            yield seen(field=_MEMORY_LIMIT, limit=limit, kills=kills, log=[line])
 
 
 @refinement("CPUThrottled")
@@ -242,9 +242,7 @@ def throttled(it: Container) -> Seen:
     share = it.counters.get("cpu_cfs_throttled_periods_total", 0) / max(periods, 1)
     if periods >= _THROTTLED_PERIODS and share >= _THROTTLED_SHARE:
         is_slow = it.probe and not it.probe.code and not it.errors
-        yield seen(
-            weight=firm_if(is_slow), field=it.field("resources.limits.cpu"), limit=limit, percent=round(100 * share)
-        )
+        yield seen(firm_if(is_slow), field="resources.limits.cpu", limit=limit, percent=round(100 * share))
 
 
 @refinement()
@@ -255,7 +253,7 @@ def hook_fails(it: Container) -> Seen:
     """The postStart hook fails."""
     hooks = [event for event in it.events if event.get("reason") == "FailedPostStartHook"] if it.has_exited else []
     if hooks and it.ended.get("exitCode") in (0, 137, 143):
-        yield seen(field=it.field("lifecycle.postStart"), message=hooks[-1].get("message"))
+        yield seen(field="lifecycle.postStart", message=hooks[-1].get("message"))
 
 
 @cause("{reason}")
@@ -271,9 +269,9 @@ def pull_secret(it: Container) -> Seen:
     for entry in it.obj["spec"].get("imagePullSecrets") or ():
         ref = Ref("Secret", entry.get("name", ""), it.namespace)
         if it.facts.is_missing(ref):
-            yield seen(None, weight, reason="SecretNotFound", secret=ref, missing=ref, **it.facts.near_miss(ref))
+            yield seen(weight, reason="SecretNotFound", secret=ref, missing=ref, **it.facts.near_miss(ref))
         elif (secret := it.facts.get(ref)) and not secret.get("type", "").startswith("kubernetes.io/docker"):
-            yield seen(None, weight, reason="InvalidPullSecret", secret=ref, type=secret.get("type"))
+            yield seen(weight, reason="InvalidPullSecret", secret=ref, type=secret.get("type"))
 
 
 # -- probes -----------------------------------------------------------------------------------------------------------
@@ -285,7 +283,7 @@ def pull_secret(it: Container) -> Seen:
 def probe_scheme(it: Container) -> Seen:
     """A probe uses HTTPS, and the program does not."""
     if it.probe and re.search("(?i)HTTP response to HTTPS client|wrong.version.number", it.probe.failure):
-        yield seen(field=it.field(it.probe.field("scheme")))
+        yield seen(field=it.probe.field("scheme"))
 
 
 @refinement()
@@ -297,9 +295,9 @@ def probe_target(it: Container) -> Seen:
     """A probe names a port that is not declared, or a host of its own."""
     if it.probe and it.probe.handler != "exec":
         if not it.probe.port:
-            yield seen(field=it.field(it.probe.field("port")))
+            yield seen(field=it.probe.field("port"))
         elif it.probe.action.get("host") and not it.obj["spec"].get("hostNetwork"):
-            yield seen(field=it.field(it.probe.field("host")), host=it.probe.action["host"])
+            yield seen(field=it.probe.field("host"), host=it.probe.action["host"])
 
 
 @refinement()
@@ -316,7 +314,7 @@ def probe_port(it: Container) -> Seen:
         yield seen(bound=bound)
     elif ports := [port for port in it.sockets.ports(ip, "TCP") if port not in others]:
         weight = firm_if(not it.errors)
-        yield seen(None, weight, field=it.field(it.probe.field("port")), listening=it.sockets.describe(), ports=ports)
+        yield seen(weight, field=it.probe.field("port"), listening=it.sockets.describe(), ports=ports)
 
 
 @refinement()
@@ -326,7 +324,7 @@ def probe_command(it: Container) -> Seen:
     """A probe's command does not exist."""
     missing = "executable file not found|: not found|exec: .*no such file"
     if it.probe and it.probe.handler == "exec" and re.search(missing, it.probe.failure):
-        yield seen(field=it.field(it.probe.field("command")))
+        yield seen(field=it.probe.field("command"))
 
 
 @refinement()
@@ -336,7 +334,7 @@ def probe_host(it: Container) -> Seen:
     """The program refuses the probe's request, with an error that names the pod's address as the host."""
     ip = it.obj["status"].get("podIP")
     if ip and it.probe and 400 <= it.probe.code < 500 and (line := it.line(rf"host.*\b{re.escape(ip)}\b")):
-        yield seen(field=it.field(it.probe.field("httpHeaders")), log=[line])
+        yield seen(field=it.probe.field("httpHeaders"), log=[line])
 
 
 @refinement(proximate=True)
@@ -351,9 +349,9 @@ def probe_host(it: Container) -> Seen:
 def probe_path(it: Container) -> Seen:
     """The program refuses the probe's request, and logs no error of its own."""
     if it.probe and 400 <= it.probe.code < 500 and not it.errors:
-        kinds: dict[str, Any] = {"is_missing": it.probe.code in (404, 405), "is_guarded": it.probe.code in (401, 403)}
+        kinds = {"is_missing": it.probe.code in (404, 405), "is_guarded": it.probe.code in (401, 403)}
         mounts = [f"{list(files)} at {mount['mountPath']}" for mount in it.mounts if (files := it.files(mount))]
-        yield seen(field=it.field(it.probe.field("path")), mounts=mounts, **kinds)
+        yield seen(field=it.probe.field("path"), mounts=mounts, **kinds)
 
 
 @refinement(proximate=True)
@@ -366,7 +364,7 @@ def probe_path(it: Container) -> Seen:
 def probe_timeout(it: Container) -> Seen:
     """A probe times out, and the program logs no error."""
     if it.probe and _TIMED_OUT.search(it.probe.failure) and not any(map(logs.severity, it.records[-3:])):
-        field = it.field(f"{it.probe.kind}Probe.timeoutSeconds")
+        field = f"{it.probe.kind}Probe.timeoutSeconds"
         yield seen(field=field, seconds=it.probe.spec.get("timeoutSeconds", 1), limit=podspec.limit(it.spec, "cpu"))
 
 
@@ -387,8 +385,8 @@ def probe_too_early(it: Container) -> Seen:
     declared += [port.target for each in fronts for port in network.ports_of(each) if isinstance(port.target, int)]
     is_named = probe.port in declared or str(probe.port) in re.findall(r"\d+", f"{it.command} {it.spec.get('env')}")
     if declared and not is_named and not (it.sockets and it.sockets.on_port(probe.port, "TCP")):
-        yield seen(field=it.field(probe.field("port")), declared=declared)
+        yield seen(field=probe.field("port"), declared=declared)
     elif it.has_exited:
         waits = probe.spec.get("periodSeconds", 10) * probe.spec.get("failureThreshold", 3)
         seconds = probe.spec.get("initialDelaySeconds", 0) + waits
-        yield seen(field=it.field(f"{probe.kind}Probe"), seconds=seconds, is_startup=probe.kind == "startup")
+        yield seen(field=f"{probe.kind}Probe", seconds=seconds, is_startup=probe.kind == "startup")

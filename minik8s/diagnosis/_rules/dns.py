@@ -5,7 +5,7 @@ from ipaddress import ip_address, ip_network
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis._facts import logs, names, network, podspec, policies
-from minik8s.diagnosis._facts.calls import Call
+from minik8s.diagnosis._facts.calls import Call, dns_denial
 from minik8s.diagnosis._facts.containers import Container
 from minik8s.diagnosis._facts.network import Alias, Backends
 from minik8s.diagnosis._facts.policies import EGRESS
@@ -16,21 +16,22 @@ from minik8s.diagnosis.model import Ref
 _shows_source = shows("the address is in {it.address.source}")
 
 
-@cause("DNSBlocked")
+@cause("DNSBlocked", hop="dns")
 @says("it selects {pod} and does not allow port 53/UDP to the DNS server, so no name resolves")
 @shows("{rules:each}", "{is_tcp:if}port 53 is allowed for TCP only, which is the default protocol; queries use UDP")
 @advises("Add an egress rule for port 53, UDP and TCP, to the namespace kube-system: {obj:edit}")
 def dns_blocked(it: Call | Container) -> Seen:
     """Egress policies drop a pod's DNS queries."""
-    if denial := it.dns_denial:
+    may_query = (it.is_name and it.client.pod) if isinstance(it, Call) else (it.is_running or it.has_exited)
+    if may_query and (denial := dns_denial(it.facts, it.obj)):
         is_felt = it.is_certain if isinstance(it, Call) else any(map(logs.is_unresolved, it.lines))
         ports = [port for rule in denial.policy["spec"].get(EGRESS) or () for port in rule.get("ports") or ()]
         is_tcp = {port.get("protocol", "TCP") for port in ports if port.get("port") == policies.DNS_PORT} == {"TCP"}
         weight = firm_if(is_felt, SUSPECT if denial.rules or isinstance(it, Call) else HINT)
-        yield seen(denial.policy, weight, field="spec.egress", hop="dns", pod=it.ref, rules=denial.rules, is_tcp=is_tcp)
+        yield seen(weight, obj=denial.policy, field="spec.egress", pod=it.ref, rules=denial.rules, is_tcp=is_tcp)
 
 
-@cause("NoClusterDNS")
+@cause("NoClusterDNS", hop="dns")
 @says(
     "{it.spec[hostNetwork]:if}with hostNetwork and dnsPolicy {policy} it does not ask the cluster's DNS for {it.host}"
 )
@@ -40,10 +41,10 @@ def no_cluster_dns(it: Call) -> Seen:
     """A pod calls a Service by name, and does not ask the cluster's DNS server."""
     if it.resolved and not it.uses_cluster_dns:
         policy = it.spec.get("dnsPolicy") or "ClusterFirst"
-        yield seen(None, firm_if(it.is_certain), field="spec.dnsPolicy", hop="dns", policy=policy)
+        yield seen(firm_if(it.is_certain), field="spec.dnsPolicy", policy=policy)
 
 
-@cause("NameNotResolved")
+@cause("NameNotResolved", hop="dns")
 @says("{it.host} does not resolve: there is no Service {wanted:name} in namespace {wanted:namespace}")
 @says("{it.host} does not resolve: a Service's name is NAME.NAMESPACE.svc.cluster.local")
 @shows("closest: {meant} in namespace {meant:namespace}")
@@ -63,8 +64,7 @@ def name_not_resolved(it: Call) -> Seen:
         is_elsewhere = bool(it.suggestion and meta.namespace(it.suggestion) != it.namespace)
         weight = firm_if(it.is_certain, SUSPECT if it.suggestion and not it.is_shipped else HINT)
         yield seen(
-            weight=weight,
-            hop="dns",
+            weight,
             edge=(it.ref, wanted),
             wanted=wanted,
             meant=it.suggestion,
@@ -80,7 +80,7 @@ def _suggests_namesake(call: Call, wanted: Ref | None) -> bool:
     return wanted.namespace == call.namespace or wanted.namespace in (call.facts.namespaces() or ())
 
 
-@cause("{reason}", proximate=True)
+@cause("{reason}", hop="dns", proximate=True)
 @says("{is_plain:if}{it.host} does not resolve: only a headless Service gives its pods names")
 @says("{is_unready:if}{it.host} does not resolve: a pod has a name only while it is ready")
 @says("{it.host} does not resolve: no pod of the Service has that hostname and subdomain")
@@ -100,13 +100,13 @@ def pod_name_not_resolved(it: Call) -> Seen:
     known = sorted(each.get("hostname") or re.sub("[.:]", "-", each["addresses"][0]) for each in ready)
     weight = firm_if(it.is_certain)
     if not network.is_headless(service):
-        yield seen(service, weight, field="spec.clusterIP", hop="dns", reason="ServiceNotHeadless", is_plain=True)
+        yield seen(weight, obj=service, field="spec.clusterIP", reason="ServiceNotHeadless", is_plain=True)
     elif hostname not in known:
         is_unready = any(each.get("hostname") == hostname for each in listed)
-        yield seen(service, weight, hop="dns", reason="NameNotResolved", is_unready=is_unready, known=known)
+        yield seen(weight, obj=service, reason="NameNotResolved", is_unready=is_unready, known=known)
 
 
-@cause("CallsLocalhost")
+@cause("CallsLocalhost", hop="socket")
 @says("it calls {it.address}, which is the pod itself, and nothing there has that port")
 @shows("the pod listens on {listening}")
 @_shows_source
@@ -127,10 +127,10 @@ def calls_localhost(it: Call) -> Seen:
         ports = [(meta.name(service), port) for service in services for port in network.ports_of(service)]
         meant = [f"{name}:{port.number}" for name, port in ports if it.address.port in (port.number, port.target)]
         listening = "" if isinstance(sockets, str) else sockets.describe()
-        yield seen(None, firm_if(meant), hop="socket", meant=meant, listening=listening)
+        yield seen(firm_if(meant), meant=meant, listening=listening)
 
 
-@cause("UnknownAddress")
+@cause("UnknownAddress", hop="dns")
 @says("it calls {it.host}, an address of the cluster that no Service or pod has")
 @_shows_source
 @advises("Use a Service's name: the addresses of pods change, and so do those of Services that are made again.")
@@ -140,10 +140,10 @@ def stale_address(it: Call) -> Seen:
         ranges = [cidr for service in it.facts.all("ServiceCIDR") for cidr in service["spec"]["cidrs"]]
         ranges += [cidr for node in it.facts.all("Node") for cidr in node["spec"].get("podCIDRs") or ()]
         if it.facts.all("Service") and any(ip_address(it.host) in ip_network(each) for each in ranges):
-            yield seen(hop="dns")
+            yield seen()
 
 
-@cause("InvalidExternalName")
+@cause("InvalidExternalName", hop="dns")
 @says("externalName {it.host} is served as a CNAME, to which no search path is applied{whole:if}")
 @says("externalName {it.host} is served as a CNAME, which must be a DNS name of another host")
 @advises("Write the whole name: {whole}.svc.cluster.local")
@@ -151,8 +151,8 @@ def stale_address(it: Call) -> Seen:
 def bad_external_name(it: Alias) -> Seen:
     """An ExternalName is an address, or an incomplete name."""
     if names.is_ip(it.host) or it.host == "localhost":
-        yield seen(field="spec.externalName", hop="dns")
+        yield seen(field="spec.externalName")
     elif "." not in it.host:
-        yield seen(field="spec.externalName", hop="dns", whole=f"{it.host}.NAMESPACE")
+        yield seen(field="spec.externalName", whole=f"{it.host}.NAMESPACE")
     elif it.wanted and not it.is_complete and (it.host.endswith(".svc") or it.facts.get(it.wanted.ref)):
-        yield seen(field="spec.externalName", hop="dns", whole=f"{it.wanted.name}.{it.wanted.namespace}")
+        yield seen(field="spec.externalName", whole=f"{it.wanted.name}.{it.wanted.namespace}")

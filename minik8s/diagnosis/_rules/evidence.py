@@ -1,11 +1,8 @@
 """What a rule yields: the values that it found, and how much they count."""
 
 import enum
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any, NamedTuple
-
-from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis.model import NodeVerdict, Ref
 
 
 class Weight(enum.Enum):
@@ -29,30 +26,17 @@ def firm_if(is_felt: object, otherwise: Weight = SUSPECT) -> Weight:
 class Evidence(NamedTuple):
     """What a rule yields. Make it with :func:`seen`."""
 
-    about: Object | Ref | None
     weight: Weight
-    field: str
-    hop: str
-    edge: tuple[Ref | None, Ref | None]
-    log: Sequence[str]
-    nodes: tuple[NodeVerdict, ...]
-    #: For the templates. ``since`` and ``until``, in RFC 3339, also tell the ranking when it began and ended.
     values: dict[str, Any]
 
 
 Seen = Iterator[Evidence]
 
 
-def seen(
-    about: Object | Ref | None = None,
-    weight: Weight = FIRM,
-    *,
-    field: str = "",
-    hop: str = "",
-    edge: tuple[Ref | None, Ref | None] = (None, None),
-    log: Sequence[str] = (),
-    nodes: tuple[NodeVerdict, ...] = (),
-    **values: Any,
-) -> Evidence:
-    """Return evidence ``about`` an object, by default the vertex's own. The named arguments are as in a Finding."""
-    return Evidence(about, weight, field, hop, edge, log, nodes, values)
+def seen(weight: Weight = FIRM, /, **values: Any) -> Evidence:
+    """Return evidence, with the ``values`` for the rule's templates.
+
+    ``obj`` is the object at fault, by default the vertex's own. ``field``, ``hop``, ``edge``, ``log`` and ``nodes`` are
+    as in a Finding. ``since`` and ``until``, in RFC 3339, tell the ranking when it began and ended.
+    """
+    return Evidence(weight, values)

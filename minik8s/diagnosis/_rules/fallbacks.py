@@ -17,7 +17,7 @@ _TELLING_LENGTH = 3
 
 
 def _is_unanswered(line: str) -> bool:
-    return logs.is_network_error(line) or logs.is_timeout(line)
+    return logs.is_network_error(line) or bool(logs.is_timeout(line))
 
 
 def _holds_service_address(container: Container, variable: Variable) -> bool:
@@ -41,7 +41,7 @@ def blamed_setting(it: Container) -> Seen:
             words = [variable.name, *([variable.value] if is_telling else ())]
             if named := [word for word in words if re.search(rf"(?<![\w/.-]){re.escape(word)}(?![\w/-])", line)]:
                 value = is_shown and variable.value in named and variable.value
-                yield seen(field=it.field("env"), variable=variable, value=value, source=variable.source, log=[line])
+                yield seen(field="env", variable=variable, value=value, source=variable.source, log=[line])
         for mount in (mount for mount in it.mounts if it.config_map(mount).name):
             path = next((name for name in it.files(mount) if name in line and not name.endswith((".sh", ".py"))), "")
             if path or re.search("(?i)config|setting|pars(e|ing)|yaml|json", line):
@@ -68,9 +68,7 @@ def command_ends(it: Container) -> Seen:
     """The command finishes, where it is expected to keep running."""
     if it.state is State.CRASHING and it.ended.get("exitCode") == 0 and not it.probe:
         is_shell = len(it.command) == 1 and posixpath.basename(it.command[0]) in SHELLS
-        yield seen(
-            field=it.field("command"), is_shell=is_shell, is_background="".join(it.command).rstrip().endswith("&")
-        )
+        yield seen(field="command", is_shell=is_shell, is_background="".join(it.command).rstrip().endswith("&"))
 
 
 @refinement(proximate=True)
@@ -81,9 +79,8 @@ def command_ends(it: Container) -> Seen:
 )
 def rollout_broke_it(it: Container) -> Seen:
     """The container fails in a new revision, while the pods of an older one are ready."""
-    owner = it.owner if it.state is not State.FINE else None
-    older = workloads.serving_predecessor(it.facts, owner) if owner and owner["kind"] == "ReplicaSet" else None
-    if owner and older:
+    owner = it.facts.controller(it.obj, "ReplicaSet") if it.state is not State.FINE else None
+    if owner and (older := workloads.serving_predecessor(it.facts, owner)):
         changes = podspec.changes(older["spec"]["template"]["spec"], owner["spec"]["template"]["spec"])
         deployment = (meta.controller_of(owner) or {})["name"]
         if changes and (it.has_exited or (it.probe and it.probe.failure)):

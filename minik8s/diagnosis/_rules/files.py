@@ -2,7 +2,6 @@
 
 import posixpath
 import re
-from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -48,7 +47,7 @@ def read_only(it: Container) -> Seen:
         is_covering = bool(re.search("mount ?point", line))
         path = logs.last_path(line) or "a file of the image"
         yield seen(
-            field=it.field("volumeMounts"),
+            field="volumeMounts",
             mount=mount,
             path=path,
             kind=_file_volume(it, mount),
@@ -68,9 +67,9 @@ def sub_path(it: Container) -> Seen:
         wanted = mount.get("subPath")
         files = list(it.files(mount)) if wanted else []
         if files and not any(f"{name}/".startswith(f"{wanted}/") for name in files):
-            yield seen(None, spec_weight(it), field=it.field("volumeMounts"), mount=mount, files=files)
+            yield seen(spec_weight(it), field="volumeMounts", mount=mount, files=files)
         elif not wanted and mount["mountPath"] in line:
-            yield seen(field=it.field("volumeMounts"), mount=mount, log=[line])
+            yield seen(field="volumeMounts", mount=mount, log=[line])
 
 
 @refinement()
@@ -86,7 +85,7 @@ def privilege(it: Container) -> Seen:
     )
     if is_bind or "not permitted" in line.lower():
         dropped = ((it.spec.get("securityContext") or {}).get("capabilities") or {}).get("drop")
-        field = it.field("ports" if is_bind else "securityContext.capabilities")
+        field = "ports" if is_bind else "securityContext.capabilities"
         yield seen(field=field, is_bind=is_bind, user=_user(it), dropped=dropped, log=[line])
 
 
@@ -110,18 +109,15 @@ def file_permission(it: Container) -> Seen:
         kind = _file_volume(it, mount)
         mode = it.volume(mount)[kind].get("defaultMode", 0o644) if kind else 0
         is_run = bool(_EXEC.search(line) or it.command[:1] == [path] or mode & 0o004)
-        values: dict[str, Any] = {
-            "mode": f"{mode:04o}" if kind else "",
-            "is_host": "hostPath" in it.volume(mount),
-            "user": _user(it),
-        }
         yield seen(
-            field=it.field("command" if is_run else "securityContext"),
+            field="command" if is_run else "securityContext",
             log=[line],
             path=path,
             mount=mount,
             is_run=is_run,
-            **values,
+            mode=f"{mode:04o}" if kind else "",
+            is_host="hostPath" in it.volume(mount),
+            user=_user(it),
         )
 
 
@@ -141,15 +137,15 @@ def working_directory(it: Container) -> Seen:
     """The working directory is missing, or lacks a file."""
     line = it.line(_NOT_FOUND) if it.spec.get("workingDir") else ""
     if (relative := re.search(r"(?<![\w/.])\./[\w./-]+", line)) or re.search("chdir|working directory", line):
-        yield seen(field=it.field("workingDir"), relative=relative and relative[0], log=[line])
+        yield seen(field="workingDir", relative=relative and relative[0], log=[line])
 
 
 @refinement()
 @says("{path} exists, but its interpreter does not: {first_line}")
-@says("the program looks for {path}, but that file is mounted under {other[mountPath]}")
+@says("the program looks for {path}, but that file is mounted under {others[0][mountPath]}")
 @says("{path} is not in volume {mount[name]}, which has only {files}; the mount hides what the image has at that place")
 @advises("{first_line:if}Name an interpreter that the image has, such as #!/bin/sh.")
-@advises("{other:if}Make mountPath and the program's path agree.")
+@advises("{others:if}Make mountPath and the program's path agree.")
 @advises("Put the file into the volume or correct its name; or mount elsewhere, or only single files with subPath.")
 def mounted_file(it: Container) -> Seen:
     """A missing file is not among the keys of the ConfigMap or Secret there, or is mounted elsewhere."""
@@ -160,15 +156,8 @@ def mounted_file(it: Container) -> Seen:
     others = [each for each in it.mounts if each is not mount and posixpath.basename(path) in it.files(each)]
     if it.content(path).startswith("#!"):
         yield seen(path=path, first_line=it.content(path).splitlines()[0][:80], log=[line])
-    elif others or it.files(mount):
-        yield seen(
-            field=it.field("volumeMounts"),
-            path=path,
-            mount=mount,
-            files=list(it.files(mount)),
-            other=others and others[0],
-            log=[line],
-        )
+    elif (files := list(it.files(mount))) or others:
+        yield seen(field="volumeMounts", path=path, mount=mount, files=files, others=others, log=[line])
 
 
 @refinement()
@@ -179,7 +168,7 @@ def no_program(it: Container) -> Seen:
     line = it.line(_NOT_FOUND)
     is_run = _EXEC.search(line) or re.search("(:|command) not found", line)
     if is_run and not it.mount_of(logs.last_path(line)):
-        yield seen(field=it.field("command"), log=[line])
+        yield seen(field="command", log=[line])
 
 
 def _describe_mounts(container: Object) -> list[str]:
@@ -210,7 +199,7 @@ def missing_file(it: Container) -> Seen:
         mounted = [mount["name"] for mount in it.mounts]
         unused = [v["name"] for v in it.obj["spec"].get("volumes") or () if v["name"] not in mounted]
         yield seen(
-            field=it.field("volumeMounts"),
+            field="volumeMounts",
             path=path,
             mount=it.mount_of(path),
             own=own,
@@ -272,5 +261,5 @@ def shared_host_path(it: Container) -> Seen:
         ]
         if others:
             nodes = [pod["spec"]["nodeName"] for pod in others]
-            field = it.field("volumeMounts")
-            yield seen(None, HINT, field=field, path=path, others=others, node=node, other_nodes=nodes)
+            field = "volumeMounts"
+            yield seen(HINT, field=field, path=path, others=others, node=node, other_nodes=nodes)

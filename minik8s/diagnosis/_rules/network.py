@@ -18,7 +18,7 @@ _IDENTITY = ("app", "component", "tier", "app.kubernetes.io/name", "app.kubernet
 # -- Services ---------------------------------------------------------------------------------------------------------
 
 
-@cause("ServicePortNotFound")
+@cause("ServicePortNotFound", hop="service")
 @says("it has no port {it.port}; its ports are {ports}")
 @shows("{client} calls that port")
 @advises("Set the port's protocol to {it.port.protocol}{is_other_protocol:if}: {obj:edit}")
@@ -31,17 +31,17 @@ def no_such_port(it: Connection) -> Seen:
         mapped = [port.number for port in ports if it.port.number in (port.target, port.node_port)]
         values: dict[str, Any] = {"ports": ports or "none", "mapped": mapped, "client": it.client.ref}
         values["is_other_protocol"] = any(port.number == it.port.number for port in ports)
-        yield seen(None, firm_if(it.is_felt), field="spec.ports", hop="service", edge=(it.client.ref, it.ref), **values)
+        yield seen(firm_if(it.is_felt), field="spec.ports", edge=(it.client.ref, it.ref), **values)
 
 
-@symptom("NoEndpoints", echo=True)
+@symptom("NoEndpoints", hop="endpoints", echo=True)
 @says("its EndpointSlices list no ready pod for port {it.port.number}")
 @advises("{it.backends.serving:if}Its pods are ready. " + CONTROLLERS, "Look at its pods: {obj:describe}")
 def no_endpoints(it: Connection) -> Seen:
     """A Service's port has no ready endpoint. That counts if somebody calls it, or if it has pods."""
     if it.is_offered and it.backends.slices is not None and not it.ready:
         is_felt = it.is_felt or (it.backends.pods and not it.is_shipped)
-        yield seen(None, firm_if(is_felt, HINT), hop="endpoints")
+        yield seen(firm_if(is_felt, HINT))
 
 
 def _without_service(it: Backends, pods: list[Object]) -> list[Object]:
@@ -55,7 +55,7 @@ def _declares_target(pod: Object, service: Object) -> bool:
     return any({port["containerPort"], port.get("name")} & targets for port in podspec.ports(pod))
 
 
-@cause("NoMatchingPods")
+@cause("NoMatchingPods", hop="endpoints")
 @says("no pod in namespace {it.namespace} matches the selector {it.spec[selector]:labels}")
 @shows("closest: {near:each}", "{labelled} has these labels itself, but only its template's labels count")
 @shows("such pods run in namespace {homes}, but a Service selects only in its own")
@@ -75,9 +75,8 @@ def selects_no_pod(it: Backends) -> Seen:
     elsewhere = [] if near or labelled else it.facts.all("Pod", "", network.selector_text(it.obj))
     is_firm = any((labelled, is_orphan and not it.is_shipped, elsewhere and not pods))
     yield seen(
-        weight=firm_if(is_firm),
+        firm_if(is_firm),
         field="spec.selector",
-        hop="endpoints",
         near=near or [labels.NearMiss(pod, f"that port, and the labels {meta.labels(pod)}") for pod in fitting[:1]],
         labelled=[each for each in labelled if network.selects(it.obj, each)],
         is_meant=bool(near or labelled or fitting),
@@ -85,16 +84,16 @@ def selects_no_pod(it: Backends) -> Seen:
     )
 
 
-@cause("PodsEnded", proximate=True)
+@cause("PodsEnded", hop="endpoints", proximate=True)
 @says("all pods that it selects have ended: {it.ended}")
 @advises("Run a server that stays in the foreground, in a Deployment.")
 def pods_ended(it: Backends) -> Seen:
     """All pods of a Service have ended."""
     if it.ended:
-        yield seen(None, SUSPECT, hop="endpoints")
+        yield seen(SUSPECT)
 
 
-@cause("NoSelector")
+@cause("NoSelector", hop="endpoints")
 @says("it has no selector, so nothing creates its endpoints")
 @shows("{strays:each} belongs to no Service: an Endpoints object must have its Service's name, and a slice this label")
 @advises("Add a selector, or create an EndpointSlice with the label kubernetes.io/service-name={it.name}.")
@@ -108,10 +107,10 @@ def no_selector(it: Backends) -> Seen:
         has_namesake = any(
             meta.name(each) == it.name for kind in podspec.TEMPLATED_KINDS for each in it.facts.all(kind, it.namespace)
         )
-        yield seen(None, firm_if(strays or has_namesake), hop="endpoints", strays=strays[:3])
+        yield seen(firm_if(strays or has_namesake), strays=strays[:3])
 
 
-@cause("TargetPortNotFound")
+@cause("TargetPortNotFound", hop="endpoints")
 @says(
     'port {it.port.number} targets "{it.port.target}", but no selected pod has a {it.port.protocol} port of that name'
 )
@@ -125,10 +124,10 @@ def unknown_port_name(it: Connection) -> Seen:
         if (it.port.target, it.port.protocol) not in named:
             declared = [f"{p.get('name', '')} {p['containerPort']}/{p.get('protocol', 'TCP')}".strip() for p in ports]
             field = it.port.field("targetPort")
-            yield seen(None, _port_weight(it), field=field, hop="endpoints", declared=declared or "no ports")
+            yield seen(_port_weight(it), field=field, declared=declared or "no ports")
 
 
-@cause("EndpointPortMismatch")
+@cause("EndpointPortMismatch", hop="endpoints")
 @says("its port {it.port.number} is named {wanted}, but its endpoints have only {offered}")
 @advises("Give the port the same name and protocol in the Service and in its Endpoints or EndpointSlice.")
 def endpoint_port_name(it: Connection) -> Seen:
@@ -137,10 +136,10 @@ def endpoint_port_name(it: Connection) -> Seen:
         ports = [port for each in it.backends.slices or () if each.get("endpoints") for port in each.get("ports") or ()]
         offered = [f'"{port.get("name") or ""}" ({port.get("protocol", "TCP")})' for port in ports]
         if offered and (wanted := f'"{it.port.name}" ({it.port.protocol})') not in offered:
-            yield seen(field=it.port.field("name"), hop="endpoints", wanted=wanted, offered=offered)
+            yield seen(field=it.port.field("name"), wanted=wanted, offered=offered)
 
 
-@cause("SelectorTooBroad")
+@cause("SelectorTooBroad", hop="endpoints")
 @says("its selector {it.spec[selector]:labels} matches pods of different applications: {chosen}")
 @advises("Unless all are meant to answer, add {key} to the selector: {obj:edit}")
 def mixed_pods(it: Backends) -> Seen:
@@ -151,11 +150,11 @@ def mixed_pods(it: Backends) -> Seen:
             values = {meta.labels(pod).get(key, "(none)"): pod for pod in kinds}
             if len({value.partition("-")[0] for value in values}) > 1:  # web and web-canary are one application
                 chosen = [f"{Ref.from_object(pod)} ({key}={value})" for value, pod in values.items()]
-                yield seen(field="spec.selector", hop="endpoints", key=key, chosen=chosen)
+                yield seen(field="spec.selector", key=key, chosen=chosen)
                 return
 
 
-@cause("NoLocalEndpoint")
+@cause("NoLocalEndpoint", hop="endpoints")
 @says("{policy} is Local, so traffic through {bare}, which has no ready pod of it, is dropped")
 @shows("its pods are on {hosts}")
 @advises("Set {policy} to Cluster, run a pod on every node, or use a node that has one.")
@@ -168,16 +167,16 @@ def no_local_endpoint(it: Connection) -> Seen:
             is_avoided = policy == "externalTrafficPolicy" and it.spec.get("type") == "LoadBalancer"
             weight = firm_if(it.is_felt and it.client != ANYBODY and not is_avoided, HINT if is_avoided else SUSPECT)
             if bare := [each for each in nodes if each not in hosts]:
-                yield seen(None, weight, field=f"spec.{policy}", hop="endpoints", policy=policy, bare=bare, hosts=hosts)
+                yield seen(weight, field=f"spec.{policy}", policy=policy, bare=bare, hosts=hosts)
 
 
-@cause("HeadlessPortMismatch")
+@cause("HeadlessPortMismatch", hop="service")
 @says("it is headless, so nothing translates port {it.port.number} to the pods' port {target}")
 @advises("Connect to port {target} and set port to the same, or create it without clusterIP: None.")
 def headless_port(it: Connection) -> Seen:
     """A headless Service has a port that differs from its targetPort."""
     if network.is_headless(it.obj) and it.ready and it.ready[0].port != it.port.number:
-        yield seen(None, SUSPECT, field="spec.ports", hop="service", target=it.ready[0].port)
+        yield seen(SUSPECT, field="spec.ports", target=it.ready[0].port)
 
 
 @cause("NoAddress", proximate=True)
@@ -217,10 +216,9 @@ def _port_weight(it: Flow) -> Weight:
     return firm_if(it.is_felt or not (it.client.pod or (it.is_shipped and len(it.spec.get("ports") or ()) > 1)))
 
 
-def _refused(it: Flow, listener: Listener, about: Ref | None = None, field: str = "", **values: Any) -> Evidence:
-    pod = Ref.from_object(listener.pod)
-    values |= {"pod": pod, "listener": listener, "listening": listener.sockets.describe(), "client": it.client.ref}
-    return seen(about, _port_weight(it), field=field, hop="socket", edge=(it.ref, pod), **values)
+def _refused(it: Flow, listener: Listener, **values: Any) -> Evidence:
+    values |= {"pod": listener.ref, "listener": listener, "listening": listener.sockets.describe()}
+    return seen(_port_weight(it), hop="socket", client=it.client.ref, edge=(it.ref, listener.ref), **values)
 
 
 def _free_ports(it: Connection, listener: Listener) -> list[int]:
@@ -248,7 +246,7 @@ def listens_on_loopback(it: Flow) -> Seen:
         reason = "ListensOnLoopback" if is_loopback else "ListensOnOtherAddress"
         where = "the loopback address" if is_loopback else "another address"
         wildcard = "[::]" if ":" in listener.ip else "0.0.0.0"
-        yield _refused(it, listener, Ref.from_object(listener.pod), reason=reason, where=where, wildcard=wildcard)
+        yield _refused(it, listener, obj=listener.ref, reason=reason, where=where, wildcard=wildcard)
 
 
 @cause("{reason}")
@@ -280,8 +278,8 @@ def wrong_target(it: Connection) -> Seen:
         yield _refused(it, listener, field=it.port.field("protocol"), reason="ProtocolMismatch", protocol=other)
     elif (free := _free_ports(it, listener)) and not accepting:
         is_declared = listener.port in podspec.port_numbers(listener.pod)
-        values: dict[str, Any] = {"free": free, "is_declared": is_declared, "is_headless": network.is_headless(it.obj)}
-        yield _refused(it, listener, None, it.port.field("targetPort"), reason="TargetPortNotListening", **values)
+        values = {"free": free, "is_declared": is_declared, "is_headless": network.is_headless(it.obj)}
+        yield _refused(it, listener, field=it.port.field("targetPort"), reason="TargetPortNotListening", **values)
 
 
 @symptom("NotListening")
@@ -292,7 +290,7 @@ def not_listening(it: Connection | Direct) -> Seen:
     """A pod does not listen on the port, and the Service is not at fault."""
     if (listener := _misdirected(it)) and not (isinstance(it, Connection) and any(wrong_target.function(it))):
         is_spare = len(it.spec.get("ports") or ()) > 1 and listener.sockets.listening and not it.is_felt
-        evidence = _refused(it, listener, Ref.from_object(listener.pod))
+        evidence = _refused(it, listener, obj=listener.ref)
         yield evidence._replace(weight=SUSPECT) if is_spare else evidence
 
 
@@ -302,8 +300,8 @@ def not_listening(it: Connection | Direct) -> Seen:
 def undeclared_target(it: Connection) -> Seen:
     """The sockets are unknown, and the pods declare none of the Service's target ports."""
     if it.listeners and all(listener.why_unknown for listener in it.listeners) and not network.is_headless(it.obj):
-        declared = {port["containerPort"] for port in podspec.ports(*it.backends.serving)}
+        declared = podspec.port_numbers(*it.backends.serving)
         if declared and all(isinstance(p.target, int) and p.target not in declared for p in network.ports_of(it.obj)):
-            yield _refused(it, it.listeners[0], None, it.port.field("targetPort"), declared=declared)._replace(
+            yield _refused(it, it.listeners[0], field=it.port.field("targetPort"), declared=declared)._replace(
                 weight=firm_if(not it.is_shipped)
             )

@@ -1,7 +1,6 @@
 """Rules about a pod as a whole: its scheduling, its volumes, and what it refers to."""
 
 import re
-from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import _wording
@@ -9,7 +8,6 @@ from minik8s.diagnosis._facts import podspec, verdicts
 from minik8s.diagnosis._facts.containers import Container, State, data_of
 from minik8s.diagnosis._facts.pods import Pod, Stage
 from minik8s.diagnosis._facts.storage import Claim
-from minik8s.diagnosis._facts.store import ref_to
 from minik8s.diagnosis._facts.workloads import CronJob, serving_predecessor
 from minik8s.diagnosis._rules.evidence import Seen, firm_if, seen
 from minik8s.diagnosis._rules.table import advises, cause, refinement, says, shows, shows_near_miss, symptom
@@ -118,11 +116,9 @@ def _holders(it: Pod) -> list[str]:
 def surge_deadlock(it: Pod) -> Seen:
     """A new pod waits for a port, node or volume that only the end of an old one would free."""
     is_held = it.stage is Stage.REJECTED and re.search("free ports|anti-affinity|ReadWriteOncePod", it.rejection)
-    owner = meta.controller_of(it.obj) if is_held and podspec.owner_kind(it.obj) == "ReplicaSet" else None
-    current = it.facts.get(ref_to("ReplicaSet", owner["name"], it.namespace)) if owner else None
-    older = serving_predecessor(it.facts, current) if current else None
-    if older:
-        yield seen(deployment=ref_to("Deployment", (meta.controller_of(older) or {})["name"], it.namespace))
+    current = it.facts.controller(it.obj, "ReplicaSet") if is_held else None
+    if current and serving_predecessor(it.facts, current):
+        yield seen(deployment=it.facts.controller(current, "Deployment"))
 
 
 @cause("NotScheduled", proximate=True)
@@ -175,8 +171,8 @@ def missing_reference(it: Pod | Container | CronJob) -> Seen:
             near_key = {"keys": keys or "no keys", "key": _wording.closest(reference.key, keys)}
             near = near_key if target else it.facts.near_miss(ref)
             kind = "secret generic" if ref.kind == "Secret" else "configmap"
-            values: dict[str, Any] = {"kind": kind, "literal": reference.key or "KEY", "is_latent": not is_felt, **near}
-            yield seen(None, firm_if(is_felt), reference=reference, missing=ref, **values)
+            values = {"kind": kind, "literal": reference.key or "KEY", "is_latent": not is_felt, **near}
+            yield seen(firm_if(is_felt), reference=reference, missing=ref, **values)
 
 
 @refinement()

@@ -1,9 +1,6 @@
 """Rules about NetworkPolicies: the connections that they deny, and selectors that match nothing."""
 
-from collections.abc import Iterator
-
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.diagnosis._facts import labels, podspec, policies
 from minik8s.diagnosis._facts.network import Connection, Flow, NetworkPolicy
@@ -30,8 +27,8 @@ def denied_by_policy(it: Flow) -> Seen:
         is_spare = len(it.spec.get("ports") or ()) > 1 and denial.field.endswith(".ports")
         is_loose_end = is_spare or (it.is_shipped and podspec.is_shipped(denial.policy))
         yield seen(
-            denial.policy,
             firm_if(it.is_felt or not (it.client.pod or is_loose_end)),
+            obj=denial.policy,
             field=denial.field,
             hop=denial.direction,
             edge=(it.client.ref, it.ref) if it.client.ref else (it.ref, denial.connection.target.ref),
@@ -70,7 +67,7 @@ def selects_nothing(it: NetworkPolicy | Budget) -> Seen:
     )
     if not any(selector.matches(meta.labels(pod)) for group in (pods, templates) for pod in group):
         near = labels.nearest((it.spec.get(field) or {}).get("matchLabels") or {}, pods)
-        yield seen(None, SUSPECT, field=f"spec.{field}", selector=str(selector), near=near)
+        yield seen(SUSPECT, field=f"spec.{field}", selector=str(selector), near=near)
 
 
 @cause("RulesIgnored")
@@ -80,7 +77,7 @@ def rules_ignored(it: NetworkPolicy) -> Seen:
     """A NetworkPolicy has rules for a direction that it does not list."""
     for direction in (INGRESS, EGRESS):
         if it.spec.get(direction) and direction.title() not in it.spec.get("policyTypes", ()):
-            yield seen(None, SUSPECT, field="spec.policyTypes", direction=direction, title=direction.title())
+            yield seen(SUSPECT, field="spec.policyTypes", direction=direction, title=direction.title())
 
 
 @cause("NoMatchingPeers")
@@ -93,21 +90,12 @@ def idle_peer(it: NetworkPolicy) -> Seen:
     if not it.is_asked_about or not (namespaces := it.facts.namespaces()) or not it.facts.all("Pod"):
         return
     all_pods = [*it.facts.all("Pod"), policies.dns_server().pod or {}]
-    for field, peer in _selecting_peers(it.obj):
+    for field, _, peer in (*policies.peers([it.obj], INGRESS), *policies.peers([it.obj], EGRESS)):
         spaces = from_label_selector(peer.get("namespaceSelector"))
         pods = from_label_selector(peer.get("podSelector") or {})
         homes = [it.namespace]
         if "namespaceSelector" in peer:
             homes = [name for name in namespaces if spaces.matches(namespaces[name])]
         has_pod = pods.empty or any(meta.namespace(pod) in homes and pods.matches(meta.labels(pod)) for pod in all_pods)
-        if not (homes and has_pod):
-            yield seen(None, SUSPECT, field=field, homes=homes, pods=str(pods), spaces=str(spaces))
-
-
-def _selecting_peers(policy: Object) -> Iterator[tuple[str, Object]]:
-    """Yield the field and the value of each peer of a policy that is not an ipBlock."""
-    for direction, key in ((INGRESS, "from"), (EGRESS, "to")):
-        for _, index, rule in policies.rules([policy], direction):
-            for number, peer in enumerate(rule.get(key) or ()):
-                if not peer.get("ipBlock"):
-                    yield f"spec.{direction}[{index}].{key}[{number}]", peer
+        if not (homes and has_pod) and not peer.get("ipBlock"):
+            yield seen(SUSPECT, field=field, homes=homes, pods=str(pods), spaces=str(spaces))

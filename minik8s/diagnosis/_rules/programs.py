@@ -4,7 +4,6 @@ import base64
 import itertools
 import posixpath
 import re
-from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import _wording
@@ -43,7 +42,7 @@ def spec_weight(it: Container) -> Weight:
 def runs_as_root(it: Container) -> Seen:
     """runAsNonRoot is set, and the image's user is root or has no number."""
     if line := it.line("runAsNonRoot|breaks non-root policy"):
-        yield seen(field=it.field("securityContext.runAsUser"), is_named="non-numeric" in line)
+        yield seen(field="securityContext.runAsUser", is_named="non-numeric" in line)
 
 
 @refinement()
@@ -68,7 +67,7 @@ def exec_format(it: Container) -> Seen:
     if (line := it.line("exec format error|cannot execute binary file")) and not it.line("are damaged"):
         path = logs.last_path(line)
         is_script = it.content(path)[:2] not in ("", "#!") or path.endswith((".sh", ".py"))
-        yield seen(field="" if is_script else it.field("image"), script=is_script and path, log=[line])
+        yield seen(field="" if is_script else "image", script=is_script and path, log=[line])
 
 
 @refinement()
@@ -81,11 +80,11 @@ def command_items(it: Container) -> Seen:
     program, second, third, *rest = [*it.command, "", "", ""]
     is_shell = posixpath.basename(program) in SHELLS
     if " " in program.strip() and it.line("not found|no such file"):
-        yield seen(field=it.field("command"), program=program)
+        yield seen(field="command", program=program)
     elif is_shell and second == "-c" and any(rest) and it.has_exited and not re.search(r"[ $]", third):
-        yield seen(field=it.field("args"), first=third)
+        yield seen(field="args", first=third)
     elif is_shell and " " in second.strip() and it.line("can't open|cannot open|no such file|illegal option"):
-        yield seen(field=it.field("command"), script=second)
+        yield seen(field="command", script=second)
 
 
 @refinement()
@@ -98,11 +97,11 @@ def needs_shell(it: Container) -> Seen:
         return
     for word in it.command:
         if word in ("&&", "||", "|", ";", ">", ">>"):
-            yield seen(field=it.field("command"), word=word)
+            yield seen(field="command", word=word)
         elif (match := re.search(r"\$\{?([A-Z_][A-Z0-9_]*)\}?", word)) and it.line(re.escape(match[0])):
-            yield seen(field=it.field("args"), word=match[0], name=match[1])
+            yield seen(field="args", word=match[0], name=match[1])
         elif re.match(r"--?[\w-]+ \S", word) and it.line("unrecognized|unknown|invalid|not defined|illegal"):
-            yield seen(field=it.field("args"), pair=word)
+            yield seen(field="args", pair=word)
 
 
 @refinement()
@@ -115,7 +114,7 @@ def address_in_use(it: Container) -> Seen:
     others = [container["name"] for container in podspec.specs(it.obj) if container["name"] != it.name]
     is_on_host = it.obj["spec"].get("hostNetwork")
     if (line := it.line("address (already )?in use|EADDRINUSE")) and (others or is_on_host):
-        yield seen(field=it.field("ports"), others=not is_on_host and others, log=[line])
+        yield seen(field="ports", others=not is_on_host and others, log=[line])
 
 
 # -- credentials ------------------------------------------------------------------------------------------------------
@@ -135,10 +134,10 @@ def secret_encoding(it: Container) -> Seen:
     for variable in (each for each in (*it.variables.values(), *files) if each.is_secret):
         # A server with the same value may still strip its newline, and so may a program that reads it from a file.
         may_be_accepted = variable.value in shared or variable in files
-        evidence: dict[str, Any] = {"variable": variable, "secret": variable.source, "log": [line]}
+        evidence = {"variable": variable, "secret": variable.source, "log": [line]}
         if variable.value.endswith("\n") and variable.value.count("\n") == 1:
             is_suspect = is_rejected or _crashes_unexplained(it)
-            yield seen(None, firm_if(line and not may_be_accepted, SUSPECT if is_suspect else HINT), **evidence)
+            yield seen(firm_if(line and not may_be_accepted, SUSPECT if is_suspect else HINT), **evidence)
         elif line and not may_be_accepted and _is_base64_text(variable.value):
             yield seen(is_encoded=True, **evidence)
 
@@ -212,8 +211,8 @@ def credential_differs(it: Container) -> Seen:
         expected = _expected(server)
         if held.isdisjoint(each.value for each in expected):
             sources = [each.source for each in (*own, *expected)]
-            values: dict[str, Any] = {"own": own, "expected": expected, "source": expected[0].source}
-            yield seen(field=it.field("env"), server=server.ref, sources=sources, log=[_rejection(it)], **values)
+            values = {"own": own, "expected": expected, "source": expected[0].source}
+            yield seen(field="env", server=server.ref, sources=sources, log=[_rejection(it)], **values)
 
 
 @refinement()
@@ -235,7 +234,7 @@ def credential_in_volume(it: Container) -> Seen:
 def credential_refused(it: Container) -> Seen:
     """A server whose credentials are not known refuses the container's."""
     if (line := _rejection(it)) and it.credentials:
-        yield seen(field=it.field("env"), own=it.credentials, log=[line])
+        yield seen(field="env", own=it.credentials, log=[line])
 
 
 @refinement()
@@ -253,7 +252,7 @@ def secret_address(it: Container) -> Seen:
         if call.is_dangling or (address.port and ports and address.port not in ports):
             meant = call.is_dangling and call.suggestion
             yield seen(
-                None, SUSPECT, variable=variable, secret=variable.source, service=call.service, ports=ports, meant=meant
+                SUSPECT, variable=variable, secret=variable.source, service=call.service, ports=ports, meant=meant
             )
 
 
@@ -281,7 +280,7 @@ def untrusted_server(it: Container) -> Seen:
 def service_link(it: Container) -> Seen:
     """A Service's variable takes the place of one that the program reads."""
     if (line := it.line(r"tcp://\d+\.\d+\.\d+\.\d+:\d+")) and it.line("invalid|int|number|parse|bad"):
-        yield seen(field=it.field("env"), log=[line])
+        yield seen(field="env", log=[line])
 
 
 @refinement()
@@ -296,15 +295,13 @@ def unexpanded(it: Container) -> Seen:
     for index, entry in enumerate(entries):
         for match in re.finditer(r"\$([({]?)([A-Z_][A-Z0-9_]*)[)}]?", entry.get("value") or ""):
             if match[1] == "(" and match[2] in order[index + 1 :] and match[2] not in order[:index]:
-                yield seen(
-                    None, spec_weight(it), field=it.field("env"), text=match[0], variable=entry["name"], late=match[2]
-                )
+                yield seen(spec_weight(it), field="env", text=match[0], variable=entry["name"], late=match[2])
             elif match[1] != "(" and match[2] in it.variables and it.errors:  # a program may expand these itself
                 weight = firm_if(it.line(re.escape(match[0])), HINT)
-                yield seen(None, weight, field=it.field("env"), text=match[0], variable=entry["name"], name=match[2])
+                yield seen(weight, field="env", text=match[0], variable=entry["name"], name=match[2])
     for name in re.findall(r"\$\(([A-Z_][A-Z0-9_]*)\)", " ".join(it.lines)):
         if name not in it.variables:
-            yield seen(field=it.field("env"), name=name)
+            yield seen(field="env", name=name)
 
 
 @refinement()
@@ -334,7 +331,7 @@ def missing_variable(it: Container) -> Seen:
             similar = None if is_empty else lowered.get(alike)
             is_link = name.endswith(("_SERVICE_HOST", "_SERVICE_PORT"))
             yield seen(
-                field=it.field("env"),
+                field="env",
                 name=name,
                 is_link=is_link,
                 is_optional=is_optional,
@@ -355,7 +352,7 @@ def shadowed_variable(it: Container) -> Seen:
         if earlier and entry.get("value") and not podspec.CREDENTIAL.search(entry["name"]):
             weight = firm_if(it.line(re.escape(entry["value"])), SUSPECT)
             hidden = earlier[0].get("value") or "an earlier one"
-            yield seen(None, weight, field=it.field("env"), name=entry["name"], value=entry["value"], hidden=hidden)
+            yield seen(weight, field="env", name=entry["name"], value=entry["value"], hidden=hidden)
 
 
 @refinement("OptionalReference")
@@ -374,7 +371,7 @@ def optional_reference(it: Container) -> Seen:
             near = {} if target else it.facts.near_miss(reference.target)
             is_typo = near.get("closest") or _wording.closest(reference.key, keys)
             weight = SUSPECT if is_typo and (it.state is not State.FINE or it.lines) else HINT
-            yield seen(None, weight, reference=reference, missing=reference.target, keys=keys, **near)
+            yield seen(weight, reference=reference, missing=reference.target, keys=keys, **near)
 
 
 @refinement()
@@ -392,7 +389,7 @@ def missing_object(it: Container) -> Seen:
     missing = Ref(_READ_AT_START[resource], name, qualified[1] if qualified else it.namespace)
     if it.facts.is_missing(missing):
         weight = SUSPECT if it.state is not State.FINE else HINT
-        yield seen(None, weight, missing=missing, log=[line], **it.facts.near_miss(missing))
+        yield seen(weight, missing=missing, log=[line], **it.facts.near_miss(missing))
 
 
 @cause("StaleConfiguration")
@@ -402,4 +399,4 @@ def missing_object(it: Container) -> Seen:
 def stale_configuration(it: Container) -> Seen:
     """A ConfigMap or Secret changed after the container had read it for good."""
     for reference, changed in it.outdated.values():
-        yield seen(None, SUSPECT, target=reference.target, reference=reference, changed=changed)
+        yield seen(SUSPECT, target=reference.target, reference=reference, changed=changed)

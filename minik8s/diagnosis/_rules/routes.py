@@ -27,7 +27,7 @@ _advises_rewrite = advises(
 )
 
 
-@cause("{reason}", proximate=True)
+@cause("{reason}", hop="route", proximate=True)
 @says("{is_unknown:if}its class {name} does not exist", "{is_unknown:if}it has no ingressClassName")
 @says("no ingress controller has given it an address")
 @shows("its class {name} is for {it.controller}")
@@ -40,12 +40,10 @@ def ingress_not_served(it: Ingress) -> Seen:
         classes = [meta.name(each) for each in it.facts.all("IngressClass")]
         is_unknown = it.facts.items("IngressClass") is not None and name not in classes
         reason = "IngressClassNotFound" if is_unknown else "NoAddress"
-        yield seen(
-            field="spec.ingressClassName", hop="route", reason=reason, is_unknown=is_unknown, name=name, classes=classes
-        )
+        yield seen(field="spec.ingressClassName", reason=reason, is_unknown=is_unknown, name=name, classes=classes)
 
 
-@cause("{reason}")
+@cause("{reason}", hop="route")
 @says("{message}")
 @advises(
     "{is_ignored:if}Remove the annotation, or install the controller that it is for: {obj:edit}",
@@ -62,12 +60,10 @@ def controller_warns(it: Ingress) -> Seen:
         }
         if holds.get(reason, event_time(event) >= podspec.changed_at(it.obj) and reason not in _RECOMPUTED):
             is_ignored = reason == "AnnotationIgnored"
-            yield seen(
-                None, firm_if(not is_ignored), hop="route", reason=reason, message=message, is_ignored=is_ignored
-            )
+            yield seen(firm_if(not is_ignored), reason=reason, message=message, is_ignored=is_ignored)
 
 
-@cause("{reason}")
+@cause("{reason}", hop="route")
 @says("rewrite-target {target} uses a group, but the path {route.path} has none")
 @says("the path {route.path} is matched literally: it is not read as a pattern")
 @advises("{target:if}End the path in (/|$)(.*), and write the target as /$2: {obj:edit}")
@@ -78,18 +74,16 @@ def path_pattern(it: Ingress) -> Seen:
     has_groups = any("(" in route.path for route in routing.routes_of(it.obj))
     for route in (route for route in it.routes if route.type != "Default"):
         if it.is_ours and route.type != "RegularExpression" and _PATTERN.search(route.path):
-            yield seen(field=f"{route.field}.path", hop="route", reason="LiteralPath", route=route)
+            yield seen(field=f"{route.field}.path", reason="LiteralPath", route=route)
         elif re.search(r"\$\d", target) and not has_groups:
-            yield seen(
-                field=f"{route.field}.path", hop="route", reason="RewriteWithoutGroup", route=route, target=target
-            )
+            yield seen(field=f"{route.field}.path", reason="RewriteWithoutGroup", route=route, target=target)
 
 
 def _path_key(route: routing.Route) -> tuple[str, str, bool]:
     return route.host, route.path.rstrip("/"), route.type == "Exact"
 
 
-@cause("PathTaken")
+@cause("PathTaken", hop="route")
 @says("{route} belongs to the older {holder} in namespace {holder:namespace}, which gets all its requests")
 @advises("Give one of the two another host or path: {obj:edit}")
 def path_taken(it: Ingress) -> Seen:
@@ -100,10 +94,10 @@ def path_taken(it: Ingress) -> Seen:
         is_rival = routing.class_name(other) == routing.class_name(it.obj) and routing.age(other) < routing.age(it.obj)
         for rival in routing.routes_of(other) if is_rival and not is_canary else ():
             if rival.type != "Default" and (route := own.get(_path_key(rival))):
-                yield seen(field=route.field, hop="route", route=route, holder=other)
+                yield seen(field=route.field, route=route, holder=other)
 
 
-@cause("{reason}")
+@cause("{reason}", hop="certificate")
 @says("it has no certificate for {it.tls_host}, so the controller's default is served")
 @says("its certificate is for the host {unused}, but its rules are for {bare}, so the controller's default is served")
 @advises("Make spec.tls name the rules' hosts, with a Secret for them: {obj:edit}")
@@ -114,9 +108,9 @@ def tls_hosts(it: Ingress) -> Seen:
     bare = [host for host in ruled if host and not any(certificates.covers(each, host) for each in secured)]
     unused = [each for each in secured if not any(certificates.covers(each, host) for host in ruled)]
     if it.tls_host and not any(not each or certificates.covers(each, it.tls_host) for each in secured):
-        yield seen(field="spec.tls", hop="certificate", reason="NoCertificate")
+        yield seen(field="spec.tls", reason="NoCertificate")
     elif bare and unused and not it.is_request:
-        yield seen(field="spec.tls", hop="certificate", reason="TLSHostMismatch", bare=bare, unused=unused)
+        yield seen(field="spec.tls", reason="TLSHostMismatch", bare=bare, unused=unused)
 
 
 @note("{key}: {value} may turn requests away")
@@ -127,17 +121,17 @@ def request_limits(it: Ingress) -> Seen:
             yield seen(key=key, value=value)
 
 
-@cause("{defect.reason}")
+@cause("{defect.reason}", hop="certificate")
 @says("it {defect.message}")
 @advises("Use a valid certificate for the host: mk8s create secret tls NAME{obj:flag} --cert=FILE --key=FILE")
 def bad_certificate(it: Certificate) -> Seen:
     """A certificate is malformed, does not fit its key, is out of date, or is for other hosts."""
     secret = it.facts.get(it.secret)
     if secret and (defect := certificates.defect(secret, it.hosts, it.facts.now, typed=it.typed)):
-        yield seen(secret, hop="certificate", defect=defect)
+        yield seen(obj=secret, defect=defect)
 
 
-@cause("ServicePortNotFound")
+@cause("ServicePortNotFound", hop="route")
 @says("{it.route} goes to port {it.backend.port} of {service}, which has only {offered}")
 @advises("Use the Service's port, not its targetPort: {obj:edit}")
 def backend_port(it: Forward) -> Seen:
@@ -145,10 +139,10 @@ def backend_port(it: Forward) -> Seen:
     if it.service and not it.port and it.service["spec"].get("type") != "ExternalName":
         offered = [f"{port.name} {port.number}".strip() for port in network.ports_of(it.service)] or "none"
         edge = (it.ref, it.backend.service)
-        yield seen(field=it.route.field, hop="route", edge=edge, service=it.service, offered=offered)
+        yield seen(field=it.route.field, edge=edge, service=it.service, offered=offered)
 
 
-@cause("{reason}")
+@cause("{reason}", hop="route")
 @says("{is_tls:if}{it.route} sends plain HTTP to port {it.port.number} of {it.service}, which looks like HTTPS")
 @says("{it.route} goes to port {it.port} of {it.service}, but HTTP needs TCP")
 @advises(
@@ -160,17 +154,16 @@ def backend_protocol(it: Forward) -> Seen:
     if it.port and it.client != ANYBODY:
         is_tls = it.port.name == "https" or it.port.target in (443, 8443, "https")
         if it.port.protocol != "TCP":
-            yield seen(hop="route", reason="ProtocolMismatch")
+            yield seen(reason="ProtocolMismatch")
         elif is_tls and it.ref.kind == "Ingress" and f"{NGINX}backend-protocol" not in meta.annotations(it.obj):
             edge = (it.ref, it.backend.service)
-            yield seen(
-                field="metadata.annotations", hop="route", edge=edge, reason="BackendProtocolMismatch", is_tls=True
-            )
+            yield seen(field="metadata.annotations", edge=edge, reason="BackendProtocolMismatch", is_tls=True)
 
 
-def _servers(it: Forward) -> list[Container]:
-    pods = it.serving[:1] if it.keeps_prefix else []
-    return [Container.at(it.facts, pod, spec["name"]) for pod in pods for spec in pod["spec"]["containers"]]
+def _not_found(route: routing.Route, server: Container) -> str:
+    """Return the last logged request below a route's prefix, if all of them got a 404."""
+    requests = [record for record in server.records if record.status and route.has_path(record.path)]
+    return requests[-1].text if {request.status for request in requests} == {404} else ""
 
 
 @cause("PathNotRewritten")
@@ -180,10 +173,10 @@ def prefix_not_found(it: Forward | Answer) -> Seen:
     """An application answers 404 to the prefix that a route passes on."""
     route = it.route
     if route and route.path != "/" and not route.rewritten:
-        lines = [] if isinstance(it, Answer) else [routing.logged_not_found(route, each.log) for each in _servers(it)]
+        lines = [] if isinstance(it, Answer) else [_not_found(route, each) for each in it.prefixed_servers]
         if any(lines) or (isinstance(it, Answer) and it.outcome == 404):
-            values: dict[str, Any] = {"prefix": route.path.rstrip("/"), "is_ingress": route.owner["kind"] == "Ingress"}
-            yield seen(route.owner, field=route.field, hop="route" if lines else "request", log=lines, **values)
+            values = {"prefix": route.path.rstrip("/"), "is_ingress": route.owner["kind"] == "Ingress"}
+            yield seen(obj=route.owner, field=route.field, hop="route" if lines else "request", log=lines, **values)
 
 
 @cause("PathNotRewritten")
@@ -192,18 +185,16 @@ def prefix_not_found(it: Forward | Answer) -> Seen:
 @_advises_rewrite
 def prefix_unknown(it: Forward) -> Seen:
     """A route passes on a prefix that its application shows no sign of knowing. It is a finding only for a URL."""
-    servers = _servers(it)
+    servers = it.prefixed_servers
     texts = [
         f"{each.spec} {each.log} {each.variables} {[each.files(mount) for mount in each.mounts]}" for each in servers
     ]
     prefix = it.route.path.rstrip("/")
     if servers and not any(prefix in text for text in texts):
-        yield seen(
-            None, firm_if(it.path, HINT), field=it.route.field, prefix=prefix, is_ingress=it.ref.kind == "Ingress"
-        )
+        yield seen(firm_if(it.path, HINT), field=it.route.field, prefix=prefix, is_ingress=it.ref.kind == "Ingress")
 
 
-@cause("{reason}", proximate=True)
+@cause("{reason}", hop="route", proximate=True)
 @says("{is_loose:if}it is attached to no Gateway", "no controller has accepted it")
 @advises(
     "{is_loose:if}Name a Gateway in parentRefs.", "If this lasts, check that its Gateway's controller runs: mk8s status"
@@ -211,25 +202,25 @@ def prefix_unknown(it: Forward) -> Seen:
 def route_not_attached(it: HTTPRoute) -> Seen:
     """An HTTPRoute names no Gateway, or no controller has answered it."""
     if not it.spec.get("parentRefs"):
-        yield seen(field="spec.parentRefs", hop="route", reason="NoParent", is_loose=True)
+        yield seen(field="spec.parentRefs", reason="NoParent", is_loose=True)
     elif not it.status.get("parents"):
-        yield seen(hop="route", reason="NotAccepted")
+        yield seen(reason="NotAccepted")
 
 
-@cause("NotAccepted")
+@cause("NotAccepted", hop="route")
 @says("its controller, {controller}, has not accepted it")
 @advises("Install that controller, or use a class with controllerName " + routing.CONTROLLERS[1] + ".")
 def class_not_accepted(it: Gateway) -> Seen:
     """No controller has accepted a Gateway's class."""
     if it.gateway_class and not meta.condition_is_true(it.gateway_class, "Accepted"):
         controller = it.gateway_class["spec"]["controllerName"]
-        yield seen(it.gateway_class, field="spec.controllerName", hop="route", controller=controller)
+        yield seen(obj=it.gateway_class, field="spec.controllerName", controller=controller)
 
 
 # -- requests ---------------------------------------------------------------------------------------------------------
 
 
-@cause("NoMatchingHost")
+@cause("NoMatchingHost", hop="route")
 @says(
     "its rules are for the hosts {served}, not for {it.host}", "no Ingress, HTTPRoute or Service has the host {it.host}"
 )
@@ -240,10 +231,10 @@ def no_such_host(it: Request) -> Seen:
     """No route has the host of a request."""
     if not (it.call or it.published or it.for_host) and (it.offered or not it.is_address):
         hosts = [] if it.offered or it.similar_host else [route.host for route in it.known if route.host]
-        yield seen(hop="route", served=[route.host for route in it.offered], hosts=hosts)
+        yield seen(served=[route.host for route in it.offered], hosts=hosts)
 
 
-@cause("NoMatchingPath")
+@cause("NoMatchingPath", hop="route")
 @says("no rule for {it.host} matches the path {it.path}, so the answer is 404")
 @shows("its paths are {paths}")
 @advises("{near.conditional:if}Send the headers, method or query of the rule, or add one without: {obj:edit}")
@@ -257,10 +248,10 @@ def no_such_path(it: Request) -> Seen:
         route = max(close, key=lambda each: len(each.path), default=it.for_host[0])
         near: dict[str, Any] = {"near": route, "is_exact": route.type == "Exact"} if close else {}
         paths = [f"{other.path} ({other.type})" for other in it.for_host]
-        yield seen(route.owner, field=route.field, hop="route", paths=paths, **near)
+        yield seen(obj=route.owner, field=route.field, paths=paths, **near)
 
 
-@cause("{reason}")
+@cause("{reason}", hop="route")
 @says("it has no {scheme} listener on port {it.url.port}, only {listeners}")
 @says("the ingress controller listens on the ports {ports}, not on {it.url.port}")
 @advises(
@@ -273,15 +264,15 @@ def no_such_listener(it: Request) -> Seen:
     if listeners and (scheme, it.url.port) not in listeners:
         shown = [f"{protocol} on {port}" for protocol, port in listeners]
         gateway, _, _ = it.listeners[0]
-        yield seen(gateway, field="spec.listeners", hop="route", reason="NoListener", scheme=scheme, listeners=shown)
+        yield seen(obj=gateway, field="spec.listeners", reason="NoListener", scheme=scheme, listeners=shown)
     elif it.route and it.route.owner["kind"] == "Ingress" and it.addresses:
         ports = Ingress.at(it.facts, it.route.owner).ports
         may_be_mapped = names.is_local(it.host) and not it.connection_error
         if it.url.port not in ports and not may_be_mapped:
-            yield seen(hop="route", reason="WrongPort", ports=ports)
+            yield seen(reason="WrongPort", ports=ports)
 
 
-@cause("{reason}")
+@cause("{reason}", hop="service")
 @says("{is_own:if}no Service has the nodePort {it.url.port}, so the cluster does not publish it at {it.host}")
 @says("no Service, Ingress, pod or node has the address {it.ip}")
 @shows("{near:each}")
@@ -298,19 +289,19 @@ def not_published(it: Request) -> Seen:
             ports = [port for port in network.ports_of(service) if it.url.port in (port.number, port.target)]
             near += [f"{name} has that port, and the nodePort {port.node_port or '(none)'}" for port in ports]
         reason = "PortNotPublished" if is_own else "UnknownAddress"
-        yield seen(hop="service", reason=reason, is_own=is_own, near=near[:3])
+        yield seen(reason=reason, is_own=is_own, near=near[:3])
 
 
-@cause("ConnectionFailed", proximate=True)
+@cause("ConnectionFailed", hop="request", proximate=True)
 @says("this machine cannot connect to port {it.url.port} of {it.host}: {it.connection_error}")
 @advises("Use the published address (mk8s get services,nodes -o wide; 127.0.0.1 on Compose), or mk8s port-forward.")
 def connection_fails(it: Request) -> Seen:
     """This machine cannot connect to an address and port that the cluster should serve."""
     if it.connection_error:
-        yield seen(hop="request")
+        yield seen()
 
 
-@cause("HostNotResolved")
+@cause("HostNotResolved", hop="dns")
 @says("on this machine {host} resolves to {resolved}, but it is served at {address}")
 @says("on this machine {host} does not resolve, but it is served at {address}")
 @advises('Add "{address} {host}" to /etc/hosts, or use curl --connect-to ::{address}')
@@ -318,7 +309,7 @@ def host_not_resolved(it: Lookup) -> Seen:
     """This machine does not resolve a route's host to its address."""
     resolved = it.request.lookup
     if resolved is not None and not any(ip in it.request.addresses or names.is_local(ip) for ip in resolved):
-        yield seen(hop="dns", host=it.request.host, resolved=resolved, address=it.request.addresses[0])
+        yield seen(host=it.request.host, resolved=resolved, address=it.request.addresses[0])
 
 
 @note("only pods and nodes reach this name or address; from this machine, use mk8s port-forward")
@@ -328,16 +319,16 @@ def inside_only(it: Request) -> Seen:
         yield seen()
 
 
-@symptom("NotListening")
+@symptom("NotListening", hop="socket")
 @says("it is not known to listen on any port")
 @advises("Give a URL with a port.")
 def no_known_port(it: PodRequest) -> Seen:
     """A pod that a request is for neither declares a port nor listens on one."""
     if not it.edges():
-        yield seen(hop="socket")
+        yield seen()
 
 
-@symptom("{reason}")
+@symptom("{reason}", hop="request")
 @says(
     "{it.target} answers GET {it.url.path} with {code}", "GET {it.url.path} to {it.target} got no answer: {it.outcome}"
 )
@@ -346,6 +337,6 @@ def no_known_port(it: PodRequest) -> Seen:
 def bad_answer(it: Answer) -> Seen:
     """The one GET gets an error, or no answer."""
     if isinstance(it.outcome, int) and it.outcome >= 400 and it.outcome != 401:
-        yield seen(hop="request", reason="ErrorResponse", code=it.outcome)
+        yield seen(reason="ErrorResponse", code=it.outcome)
     elif isinstance(it.outcome, str) and it.route:
-        yield seen(hop="request", reason="NoAnswer")
+        yield seen(reason="NoAnswer")

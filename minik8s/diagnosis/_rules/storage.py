@@ -18,7 +18,7 @@ def _weight(it: Claim) -> Weight:
 def claim_lost(it: Claim) -> Seen:
     """A claim has lost its volume."""
     if it.phase == "Lost":
-        yield seen(None, _weight(it))
+        yield seen(_weight(it))
 
 
 @cause("FailedBinding", proximate=True)
@@ -33,9 +33,9 @@ def no_volume_fits(it: Claim) -> Seen:
         wanted = Ref("PersistentVolume", it.spec["volumeName"])
         volumes = [volume for volume in it.facts.all("PersistentVolume") if meta.name(volume) == wanted.name]
         is_missing = not volumes and it.facts.items("PersistentVolume") is not None
-        yield seen(None, _weight(it), wanted=wanted, is_missing=is_missing, comparison=it.comparison(volumes))
+        yield seen(_weight(it), wanted=wanted, is_missing=is_missing, comparison=it.comparison(volumes))
     elif it.needs_volume and it.is_static and not it.waits_for_pod:
-        yield seen(None, _weight(it), volumes=it.candidates(), comparison=it.comparison(it.candidates()))
+        yield seen(_weight(it), volumes=it.candidates(), comparison=it.comparison(it.candidates()))
 
 
 @cause("StorageClassNotFound")
@@ -46,7 +46,7 @@ def class_not_found(it: Claim) -> Seen:
     """A claim's class does not exist."""
     classes = it.facts.items("StorageClass") if it.needs_volume else None
     if classes is not None and not it.storage_class and not it.is_static:
-        yield seen(None, _weight(it), field="spec.storageClassName", known=list(map(meta.name, classes)) or "none")
+        yield seen(_weight(it), field="spec.storageClassName", known=list(map(meta.name, classes)) or "none")
 
 
 @cause("{reason}", proximate=True)
@@ -58,9 +58,7 @@ def not_provisioned(it: Claim) -> Seen:
     is_dynamic = it.needs_volume and not it.is_static and not it.waits_for_pod
     if is_dynamic and (it.storage_class or it.facts.items("StorageClass") is None):
         warning = it.event if it.event.get("type") == "Warning" else {}
-        yield seen(
-            None, _weight(it), reason=warning.get("reason", "ExternalProvisioning"), message=warning.get("message")
-        )
+        yield seen(_weight(it), reason=warning.get("reason", "ExternalProvisioning"), message=warning.get("message"))
 
 
 @cause("WaitForFirstConsumer")
@@ -69,7 +67,7 @@ def not_provisioned(it: Claim) -> Seen:
 def waits_for_pod(it: Claim) -> Seen:
     """A claim waits for its first pod, and there is none."""
     if it.needs_volume and it.waits_for_pod and not it.users:
-        yield seen(None, SUSPECT)
+        yield seen(SUSPECT)
 
 
 @cause("PreparedVolumeUnused")
@@ -88,7 +86,7 @@ def prepared_volume_unused(it: Claim) -> Seen:
             words = set(meta.name(volume).split("-"))
             is_related = not words.isdisjoint([it.namespace, *it.name.split("-")])
             if is_related:
-                yield seen(None, SUSPECT, field="spec.storageClassName", volume=volume, other=other)
+                yield seen(SUSPECT, field="spec.storageClassName", volume=volume, other=other)
 
 
 @cause("NotResized")
@@ -116,4 +114,4 @@ def volume_unusable(it: Volume) -> Seen:
         yield seen()
     elif it.status.get("phase") == "Released" and it.spec.get("persistentVolumeReclaimPolicy") == "Retain":
         holder = it.spec.get("claimRef") or {}
-        yield seen(None, SUSPECT, field="spec.claimRef", holder={key: holder.get(key) for key in ("namespace", "name")})
+        yield seen(SUSPECT, field="spec.claimRef", holder={key: holder.get(key) for key in ("namespace", "name")})

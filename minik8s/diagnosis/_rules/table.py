@@ -35,6 +35,8 @@ class Rule:
     function: Callable[[Any], Seen]
     role: Role = Role.NOTE
     reason: str = ""
+    #: The step of a request at which it finds a fault.
+    hop: str = ""
     #: A cause that gives way to a deeper one, and is then listed as a symptom of that.
     is_proximate: bool = False
     #: It says why the effect at its own vertex happens, and the two are shown as one finding.
@@ -77,9 +79,9 @@ def _decorator(**changes: Any) -> _Decorator:
     return decorate
 
 
-def cause(reason: str, *, proximate: bool = False) -> _Decorator:
+def cause(reason: str, *, hop: str = "", proximate: bool = False) -> _Decorator:
     """Declare a cause."""
-    return _decorator(role=Role.CAUSE, reason=reason, is_proximate=proximate)
+    return _decorator(role=Role.CAUSE, reason=reason, hop=hop, is_proximate=proximate)
 
 
 def refinement(reason: str = "Misconfigured", *, proximate: bool = False) -> _Decorator:
@@ -87,9 +89,9 @@ def refinement(reason: str = "Misconfigured", *, proximate: bool = False) -> _De
     return _decorator(role=Role.CAUSE, reason=reason, is_proximate=proximate, refines=True)
 
 
-def symptom(reason: str, *, echo: bool = False) -> _Decorator:
+def symptom(reason: str, *, hop: str = "", echo: bool = False) -> _Decorator:
     """Declare a symptom. Its advice may only say where to look next."""
-    return _decorator(role=Role.SYMPTOM, reason=reason, is_echo=echo)
+    return _decorator(role=Role.SYMPTOM, reason=reason, hop=hop, is_echo=echo)
 
 
 def note(*messages: str, echo: bool = False) -> _Decorator:
@@ -156,9 +158,9 @@ def observe(vertex: Vertex, names: Collection[str] = ()) -> list[Observation]:
 
 def _worded(rule: Rule, vertex: Vertex, evidence: Evidence) -> Observation:
     """Fill in a rule's templates with its evidence."""
-    about = _wording.ref_of(evidence.about) or vertex.ref
-    values = {"it": vertex, "obj": about, **evidence.values}
-    source, target = evidence.edge
+    about = _wording.ref_of(evidence.values.get("obj")) or vertex.ref
+    values = {**evidence.values, "it": vertex, "obj": about}
+    source, target = values.get("edge", (None, None))
     finding = Finding(
         path=(about,),
         reason=_wording.first([rule.reason], values),
@@ -166,10 +168,10 @@ def _worded(rule: Rule, vertex: Vertex, evidence: Evidence) -> Observation:
         advice=_wording.first(rule.advice, values),
         link=_wording.link(rule.advice, values),
         details=tuple(line for template in rule.details for line in _wording.fill(template, values)),
-        log=tuple(filter(None, evidence.log)),
-        nodes=evidence.nodes,
-        field=evidence.field,
-        hop=evidence.hop,
+        log=tuple(filter(None, values.get("log", ()))),
+        nodes=values.get("nodes", ()),
+        field=vertex.field_path(values["field"]) if values.get("field") else "",
+        hop=values.get("hop", rule.hop),
         edge=(source, target) if source and target else None,
         cluster=vertex.facts.cluster,
         rule=rule.name,

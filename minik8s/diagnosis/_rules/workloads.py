@@ -1,12 +1,11 @@
 """Rules about workloads apart from their pods, and about autoscalers, budgets and quotas."""
 
 import re
-from typing import Any
 
-from minik8s.apimachinery import cron, hollow, meta, quantity, tolerations
+from minik8s.apimachinery import cron, hollow, meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
-from minik8s.diagnosis._facts import network, podspec, workloads
+from minik8s.diagnosis._facts import network, podspec, verdicts, workloads
 from minik8s.diagnosis._facts.workloads import (
     Autoscaler,
     Budget,
@@ -110,7 +109,7 @@ def rollout_stuck(it: Deployment) -> Seen:
 def rollout_paused(it: Deployment) -> Seen:
     """The rollout is paused. With nothing to roll out, that is only noted."""
     if it.spec.get("paused") and workloads.is_observed(it.obj):
-        yield seen(None, firm_if(not it.is_settled, HINT), field="spec.paused")
+        yield seen(firm_if(not it.is_settled, HINT), field="spec.paused")
 
 
 @cause("ScaledToZero")
@@ -120,7 +119,7 @@ def scaled_to_zero(it: Workload) -> Seen:
     """The workload has no replicas, and something needs them."""
     # A federation member's share of the replicas may be 0.
     if it.spec.get("replicas") == 0 and not (it.facts.cluster or meta.controller_of(it.obj)):
-        yield seen(None, SUSPECT, field="spec.replicas")
+        yield seen(SUSPECT, field="spec.replicas")
 
 
 @cause("UpdateHeldBack")
@@ -133,7 +132,7 @@ def update_held_back(it: StatefulSet | DaemonSet) -> Seen:
     if it.is_settled and it.outdated > 0:
         partition = ((it.spec.get("updateStrategy") or {}).get("rollingUpdate") or {}).get("partition") or None
         field = "spec.updateStrategy." + ("rollingUpdate.partition" if partition else "type")
-        yield seen(None, SUSPECT if it.outdated == it.wanted else HINT, field=field, partition=partition)
+        yield seen(SUSPECT if it.outdated == it.wanted else HINT, field=field, partition=partition)
 
 
 @cause("StuckRevision")
@@ -144,33 +143,23 @@ def stuck_revision(it: StatefulSet) -> Seen:
     """A broken pod of an old revision keeps a corrected template from being rolled out."""
     for pod in it.stuck[:1]:
         changes = podspec.changes({"containers": pod["spec"]["containers"]}, it.spec["template"]["spec"])
-        yield seen(pod, changes=[change for change in changes if change.before and change.after])
+        yield seen(obj=pod, changes=[change for change in changes if change.before and change.after])
 
 
-@cause("{reason}")
-@says("{is_plain:if}its serviceName, {missing}, is not headless", "serviceName names {missing}, which does not exist")
-@shows("so names such as {it.name}-0.{missing:name} do not resolve")
+@cause("{reason}", hop="dns")
+@says("its serviceName, {plain}, is not headless", "serviceName names {missing}, which does not exist")
+@shows("so names such as {it.name}-0.{it.service:name} do not resolve")
 @shows_near_miss
-@advises("If its pods need names of their own, create a headless Service {missing:name} (clusterIP: None) for them.")
+@advises("If its pods need names of their own, create a headless Service {it.service:name} (clusterIP: None).")
 def governing_service(it: StatefulSet) -> Seen:
     """The governing Service is missing or not headless."""
     if it.facts.is_missing(it.service):
         near = it.facts.near_miss(it.service)
-        yield seen(
-            None, SUSPECT, field="spec.serviceName", hop="dns", reason="ServiceNotFound", missing=it.service, **near
-        )
+        yield seen(SUSPECT, field="spec.serviceName", reason="ServiceNotFound", missing=it.service, **near)
     elif (service := it.facts.get(it.service)) and not network.is_headless(service):
         # Many charts do this for a single replica, which nothing calls by its own name.
         weight = SUSPECT if it.wanted > 1 else HINT
-        yield seen(
-            service,
-            weight,
-            field="spec.clusterIP",
-            hop="dns",
-            reason="ServiceNotHeadless",
-            missing=it.service,
-            is_plain=True,
-        )
+        yield seen(weight, obj=service, field="spec.clusterIP", reason="ServiceNotHeadless", plain=service)
 
 
 @cause("NoMatchingNodes")
@@ -183,7 +172,7 @@ def no_eligible_node(it: DaemonSet) -> Seen:
         selector = it.spec["template"]["spec"].get("nodeSelector") or {}
         near = [f"{k}={v}" for node in it.facts.all("Node") for k, v in meta.labels(node).items() if k in selector]
         is_meant = near or not it.facts.all("Pod", it.namespace)
-        yield seen(None, firm_if(is_meant and not it.is_shipped), selector=selector, near=near)
+        yield seen(firm_if(is_meant and not it.is_shipped), selector=selector, near=near)
 
 
 @cause("UntoleratedTaint")
@@ -200,14 +189,12 @@ def untolerated_taint(it: DaemonSet) -> Seen:
         is_selected = (spec.get("nodeSelector") or {}).items() <= meta.labels(node).items()
         if meta.name(node) in covered or not is_selected:
             continue
-        for taint in node["spec"].get("taints") or ():
-            repels = taint["effect"] != "PreferNoSchedule" and not taint["key"].startswith("node.kubernetes.io/")
-            if repels and not tolerations.matching(spec.get("tolerations") or (), taint):
-                text = f"{taint['key']}={taint.get('value', '')}:{taint['effect']}"
+        for text in verdicts.untolerated(node, spec):
+            if not text.startswith("node.kubernetes.io/"):
                 skipped.setdefault(text, []).append(meta.name(node))
     for text, names in skipped.items():
         weight = HINT if text.startswith(_RESERVED) else SUSPECT
-        yield seen(None, weight, field="spec.template.spec.tolerations", taint=text, names=names)
+        yield seen(weight, field="spec.template.spec.tolerations", taint=text, names=names)
 
 
 # -- Jobs -------------------------------------------------------------------------------------------------------------
@@ -234,9 +221,9 @@ def suspended(it: Job | CronJob) -> Seen:
     if isinstance(it, Job) and (it.is_settled or it.failure):
         return
     if it.spec.get("suspend"):
-        yield seen(None, SUSPECT, field="spec.suspend", reason="Suspended")
+        yield seen(SUSPECT, field="spec.suspend", reason="Suspended")
     elif it.spec.get("parallelism") == 0:
-        yield seen(None, SUSPECT, field="spec.parallelism", reason="Paused", is_idle=True)
+        yield seen(SUSPECT, field="spec.parallelism", reason="Paused", is_idle=True)
 
 
 def _due(it: CronJob) -> float | None:
@@ -250,7 +237,7 @@ def bad_schedule(it: CronJob) -> Seen:
     """A schedule is invalid, or never fires."""
     try:
         if _due(it) is None:
-            yield seen(None, firm_if(not it.spec.get("suspend")), field="spec.schedule", reason="NeverScheduled")
+            yield seen(firm_if(not it.spec.get("suspend")), field="spec.schedule", reason="NeverScheduled")
     except cron.ScheduleError as error:
         yield seen(field="spec.schedule", reason="InvalidSchedule", error=str(error))
 
@@ -285,7 +272,7 @@ def run_missed(it: CronJob) -> Seen:
 def jobs_overlap(it: CronJob) -> Seen:
     """Several of a CronJob's Jobs run at once."""
     if len(it.active) > 1 and it.spec.get("concurrencyPolicy") == "Allow":
-        yield seen(None, SUSPECT, field="spec.concurrencyPolicy", count=len(it.active))
+        yield seen(SUSPECT, field="spec.concurrencyPolicy", count=len(it.active))
 
 
 @note('"{it.spec[schedule]}" is next due at {due}')
@@ -334,7 +321,7 @@ def missing_request(it: Autoscaler) -> Seen:
         for container in lasting:
             is_measured = source.get("container", container["name"]) == container["name"]
             if is_measured and source["name"] not in _requests(container):
-                yield seen(target, name=container["name"], resource=source["name"])
+                yield seen(obj=target, name=container["name"], resource=source["name"])
 
 
 @cause("MetricsAPINotFound")
@@ -384,15 +371,13 @@ def no_eviction(it: Budget) -> Seen:
         ]
         name = "minAvailable" if "minAvailable" in it.spec else "maxUnavailable"
         needed = it.status.get("desiredHealthy", 0)
-        counts: dict[str, Any] = {
+        counts = {
             "healthy": it.status.get("currentHealthy", 0),
             "needed": needed,
             "value": it.spec.get(name, 0),
         }
         is_tight = needed >= it.status["expectedPods"]
-        yield seen(
-            None, firm_if(waiting), field=f"spec.{name}", name=name, waiting=waiting, is_tight=is_tight, **counts
-        )
+        yield seen(firm_if(waiting), field=f"spec.{name}", name=name, waiting=waiting, is_tight=is_tight, **counts)
 
 
 @cause("{reason}")
@@ -404,9 +389,9 @@ def budget_unusable(it: Budget) -> Seen:
     for other in it.facts.all("PodDisruptionBudget", it.namespace):
         guarded = Budget.at(it.facts, other).pods if meta.name(other) != it.name else []
         if shared := [pod for pod in guarded if pod in it.pods]:
-            yield seen(None, SUSPECT, reason="OverlappingBudgets", other=other, pod=shared[0])
+            yield seen(SUSPECT, reason="OverlappingBudgets", other=other, pod=shared[0])
     if (condition := meta.get_condition(it.obj, "DisruptionAllowed") or {}).get("reason") == "SyncFailed":
-        yield seen(None, SUSPECT, reason="SyncFailed", message=condition.get("message"))
+        yield seen(SUSPECT, reason="SyncFailed", message=condition.get("message"))
 
 
 @note("it is used up for {full}")
