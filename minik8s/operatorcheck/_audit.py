@@ -10,7 +10,7 @@ from minik8s.operatorcheck._baseline import Names
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, is_custom
 from minik8s.operatorcheck._harm import generic_name
 from minik8s.operatorcheck._health import complaint
-from minik8s.operatorcheck._injector import Request, Trace, WatchKey
+from minik8s.operatorcheck._injector import Trace, WatchKey
 from minik8s.operatorcheck._points import Occurrence
 from minik8s.operatorcheck._report import Finding
 
@@ -24,14 +24,7 @@ _HOT_REQUESTS = 20.0
 _FEWEST_HOT = 5
 
 
-class Idle(NamedTuple):
-    """The requests during some seconds in which nothing changed."""
-
-    requests: list[Request]
-    seconds: float
-
-
-class _IdleRate(NamedTuple):
+class IdleRate(NamedTuple):
     """How often a request was repeated while idle after a step."""
 
     per_second: float
@@ -53,7 +46,7 @@ class Observation:
     pauses: list[float] = field(default_factory=list)
     applied: list[frozenset[Ref]] = field(default_factory=list)
     deleted: list[frozenset[Ref]] = field(default_factory=list)
-    idle: list[Idle] = field(default_factory=list)
+    idle: dict[Occurrence, IdleRate] = field(default_factory=dict)
     watches: frozenset[WatchKey] = frozenset()
     exits: list[str] = field(default_factory=list)
     panics: set[str] = field(default_factory=set)
@@ -68,6 +61,12 @@ class Observation:
         self.pauses.append(pause)
         self.applied.append(frozenset(applied))
         self.deleted.append(frozenset(deleted))
+
+    def add_idle(self, step: int, requests: Iterable[Occurrence], seconds: float) -> None:
+        """Keep the highest rate of each request during some ``seconds`` in which nothing changed."""
+        for request, count in Counter(requests).items():
+            rate = IdleRate(count / max(seconds, 0.1), count, step)
+            self.idle[request] = max(self.idle.get(request, rate), rate)
 
     def alias(self, ref: Ref) -> str:
         """Return an object's name with ``*`` for its random parts."""
@@ -196,17 +195,17 @@ def lasting_findings(observation: Observation, step: int, title: str, seconds: f
 
 def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iterator[Finding]:
     """Yield what every one of the runs shows: requests while idle, writes that change nothing, and crashes."""
-    rates_by_run = [_idle_rates(observation) for observation in runs]
+    rates_by_run = [observation.idle for observation in runs]
     hot: list[str] = []
     polled: list[str] = []
     identities = set()
     for request in sorted(set.intersection(*map(set, rates_by_run))):
         rate, count, step = min(rates[request] for rates in rates_by_run)
         is_hot = count >= _FEWEST_HOT and rate >= (_HOT_WRITES if request.is_write else _HOT_REQUESTS)
-        line = f"{_describe(request.occurrence)}: {rate:.1f} a second after {titles[step]}"
+        line = f"{_describe(request)}: {rate:.1f} a second after {titles[step]}"
         (hot if is_hot else polled).append(line)
         if is_hot:
-            identities.add(f"hot-loop:{request.occurrence.verb}:{request.occurrence.ref.kind}")
+            identities.add(f"hot-loop:{request.verb}:{request.ref.kind}")
     if hot:
         explanation = (
             "The operator repeats these requests although nothing else changes. Common causes are a status with a new "
@@ -234,16 +233,6 @@ def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iter
         details = [f"it {ending}" for ending in runs[0].exits]
         explanation = "It does so without any fault, and was restarted as a Pod would be."
         yield Finding("exit", "The operator exits", explanation, details, is_warning=True, output=runs[0].output)
-
-
-def _idle_rates(observation: Observation) -> dict[Request, _IdleRate]:
-    """Return the highest rate of each request while idle."""
-    rates: dict[Request, _IdleRate] = {}
-    for step, idle in enumerate(observation.idle):
-        for request, count in Counter(idle.requests).items():
-            rate = _IdleRate(count / max(idle.seconds, 0.1), count, step)
-            rates[request] = max(rates.get(request, rate), rate)
-    return rates
 
 
 def _describe(occurrence: Occurrence) -> str:

@@ -1,11 +1,13 @@
 """Compares the state after a step with that of undisturbed runs. Whatever differs between those runs is ignored."""
 
+# ruff: noqa: RUF071 - texts are compared here, not paths
+
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import takewhile
+from os.path import commonprefix
 from typing import Literal, NamedTuple
 
 from minik8s.operatorcheck import _relations
@@ -41,10 +43,6 @@ class Difference(NamedTuple):
     path: str
     text: str
     is_trace: bool = False
-
-    @classmethod
-    def failure(cls, name: str, text: str) -> "Difference":
-        return cls("failure", Ref("", "", "", ""), name, text)
 
     @property
     def kind(self) -> str:
@@ -339,23 +337,18 @@ def _parents_of_random_keys(peers: list[dict[str, _Values]]) -> tuple[str, ...]:
     if not all(unique_paths):
         return ()
     prefixes = []
-    for start in {_common_start(paths) for paths in zip(*unique_paths, strict=False)}:
+    for start in {commonprefix(paths) for paths in zip(*unique_paths, strict=False)}:
         last_separator = max(map(start.rfind, ".[/-="))
         if last_separator > 0:
             prefixes.append(start[: last_separator + 1])
     return tuple(prefixes)
 
 
-def _common_start(texts: Sequence[str]) -> str:
-    columns = zip(*texts, strict=False)
-    return "".join(column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns))
-
-
 def _excerpts(*texts: str) -> list[str]:
     """Shorten long texts to the part where they begin to differ."""
     if max(map(len, texts)) <= _SHOWN:
         return list(texts)
-    start = max(0, len(_common_start(texts)) - _CONTEXT)
+    start = max(0, len(commonprefix(texts)) - _CONTEXT)
     end = start + _SHOWN
     lead = "..." if start else ""
     return [lead + text[start:end] + ("..." if len(text) > end else "") for text in texts]

@@ -8,9 +8,11 @@ from urllib.parse import parse_qsl, unquote, urlencode
 
 import orjson
 
+from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.protowire import wire
 from minik8s.componentbase.formats import reader
+from minik8s.componentbase.net.httprequest import header_lines
 
 _WRITES = frozenset(("create", "update", "patch", "delete", "deletecollection"))
 _OBJECT_VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
@@ -123,7 +125,7 @@ class Reply:
 
     @classmethod
     def failure(cls, code: int, reason: str, message: str) -> "Reply":
-        return cls(code, body=orjson.dumps(status_object(code, reason, message)))
+        return cls(code, body=orjson.dumps(StatusError(code, reason, message).status()))
 
     @property
     def head(self) -> bytes:
@@ -131,14 +133,8 @@ class Reply:
         framing = (
             "transfer-encoding: chunked\r\nconnection: close" if self.stream else f"content-length: {len(self.body)}"
         )
-        lines = "".join(f"{name}: {value}\r\n" for name, value in self.headers)
-        return f"HTTP/1.1 {self.status} {phrase}\r\n{lines}{framing}\r\n\r\n".encode("latin-1")
+        return f"HTTP/1.1 {self.status} {phrase}\r\n{header_lines(self.headers)}{framing}\r\n\r\n".encode("latin-1")
 
     def json(self) -> Object:
         """Return the body's object; an empty one if it is not JSON."""
         return orjson.loads(self.body) if self.body.startswith(b"{") else {}
-
-
-def status_object(code: int, reason: str, message: str) -> Object:
-    failure = {"status": "Failure", "message": message, "reason": reason, "code": code}
-    return {"kind": "Status", "apiVersion": "v1", "metadata": {}, **failure}

@@ -5,7 +5,6 @@ import time
 from collections.abc import Collection
 
 from minik8s.diagnosis import survey
-from minik8s.kubeclient import Client
 from minik8s.operatorcheck._audit import exception_finding, health_finding
 from minik8s.operatorcheck._checkpoint import Ref, is_custom
 from minik8s.operatorcheck._health import complaint, stage
@@ -21,7 +20,7 @@ class Unfinished(Exception):
 
 
 async def await_completion(
-    run: Run, client: Client, samples: Collection[Ref], settle: float, timeout: float, accepted: frozenset[str]
+    run: Run, samples: Collection[Ref], settle: float, timeout: float, accepted: frozenset[str]
 ) -> list[str]:
     """Give an operator that raises or waits ``timeout`` to get further, and return what is wrong with the objects that
     it has created. Raises Unfinished.
@@ -29,7 +28,7 @@ async def await_completion(
     deadline = math.inf
     raised_before = 0
     while True:
-        faults = await _faults(run, client)
+        faults = await _faults(run)
         finding = await _obstacle(run, samples, faults, raised_before)
         if finding is None or finding.is_among(accepted):
             return faults
@@ -42,13 +41,13 @@ async def await_completion(
             run.longest_pause += settle  # the pause began in the wait before
 
 
-async def _faults(run: Run, client: Client) -> list[str]:
+async def _faults(run: Run) -> list[str]:
     """Return what ``mk8s why`` finds in and below the objects that the operator has created, and their complaints."""
     objects = run.checkpoint().objects
     created = [ref for ref in run.injector.trace.created if ref in objects]
     names = {(ref.kind, ref.namespace, ref.name) for ref in created}
     faults = [f"{ref}: {text}" for ref in created if is_custom(ref.group) and (text := complaint(objects[ref].obj))]
-    for finding in (await survey(client)).findings:
+    for finding in (await survey(run.observer.client)).findings:
         if not finding.caused_by and any((ref.kind, ref.namespace, ref.name) in names for ref in finding.path):
             faults.append(f"{finding.path[-1]}: {finding.cause or finding.message}")
     return faults
@@ -58,7 +57,7 @@ async def _obstacle(run: Run, samples: Collection[Ref], faults: list[str], raise
     """Return the sign that the operator is not done, if there is one. Its first exceptions have had their time."""
     output = await run.output_tail()
     causes = list(faults)
-    if any(request.occurrence.ref.kind == "Pod" for request in run.idle_requests):
+    if any(request.ref.kind == "Pod" for request in run.idle_requests):
         causes.append("the operator waits for a Pod: it keeps polling")
     if lacks_network := await run.lacked_network(0):
         causes.append("the operator cannot reach a Pod or another host; for one outside, pass --host-network")

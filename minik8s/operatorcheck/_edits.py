@@ -66,8 +66,7 @@ class Edit(NamedTuple):
 
     def applied_to(self, sample: Object) -> Object:
         patch = self.patch()
-        edited: Object = json_patch.apply(sample, patch) if isinstance(patch, list) else json_merge.apply(sample, patch)
-        return edited
+        return json_patch.apply(sample, patch) if isinstance(patch, list) else json_merge.apply(sample, patch)
 
     def __str__(self) -> str:
         if isinstance(self.new, str) and self.new == f"{self.old}\n":

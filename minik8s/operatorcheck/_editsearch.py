@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -12,11 +12,10 @@ from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, is_custom
 from minik8s.operatorcheck._edits import Edit
 from minik8s.operatorcheck._harm import WrongRun, generic_name
 from minik8s.operatorcheck._health import complaint
-from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding
 from minik8s.operatorcheck._run import OperatorFailed
 from minik8s.operatorcheck._steps import Change, StepRefused, Target
-from minik8s.operatorcheck._testbed import Plan, Pool, Testbed
+from minik8s.operatorcheck._testbed import Pool, Testbed
 from minik8s.operatorcheck._transitions import Lag
 from minik8s.operatorcheck._trial import Expectation, Trial
 
@@ -30,18 +29,15 @@ class EditSearch:
     its status had no complaint in the undisturbed runs.
     """
 
-    def __init__(
-        self, plan: Plan, pool: Pool, expectation: Expectation, is_healthy: dict[Ref, bool], timeout: float
-    ) -> None:
-        self.permissions: set[Permission] = set()
+    def __init__(self, pool: Pool, expectation: Expectation, is_healthy: dict[Ref, bool], timeout: float) -> None:
         self.checked = 0
         self.refused = 0
-        self._plan = plan
+        self._plan = pool.plan
         self._pool = pool
         self._expectation = expectation
         self._is_healthy = is_healthy
         self._timeout = timeout
-        self._quiet = expectation.quiet(_CREATE_STEP, plan.settle)
+        self._quiet = expectation.quiet(_CREATE_STEP, pool.plan.settle)
         self._places = asyncio.Semaphore(CONCURRENT_EDITS)
         self._lags: list[Lag] = []
         self._without_effect: list[tuple[Ref, Edit]] = []
@@ -66,7 +62,8 @@ class EditSearch:
         yield from _transitions.findings(self._lags, self._without_effect)
         for failure, edits in sorted(self._failures.items()):
             explanation = "It does so without any fault, with each of these values, which the API server accepts:"
-            yield Finding("panic", failure.capitalize(), explanation, edits, identities=[_identity(failure)])
+            name = generic_name(failure.removeprefix("the operator panics: "), ())
+            yield Finding("panic", failure.capitalize(), explanation, edits, identities=[f"failure:{name}"])
 
     def explains(self, run: WrongRun) -> bool:
         """Return whether a fault has only made the operator follow a change that it ignores in the undisturbed runs."""
@@ -80,9 +77,9 @@ class EditSearch:
         async with self._places:
             attempt = _Attempt(target, edit)
             try:
-                await self._pool.run(partial(self._create, attempt, undo=edit.is_reversible))
+                await self._pool.run(partial(self._run, partial(self._create, undo=edit.is_reversible), attempt))
                 if attempt.is_comparable and (not attempt.lag or attempt.lag.is_doubtful):
-                    await self._pool.run(partial(self._change, attempt))
+                    await self._pool.run(partial(self._run, self._change, attempt))
                 if attempt.lag:
                     await self._confirm(attempt)
             except StepRefused:
@@ -95,48 +92,42 @@ class EditSearch:
     async def _confirm(self, attempt: "_Attempt") -> None:
         assert attempt.lag
         again = _Attempt(attempt.target, attempt.edit)
-        await self._pool.run(partial(self._create, again, undo=False))
+        await self._pool.run(partial(self._run, self._create, again))
         attempt.created = [each for each in attempt.created if each in again.created or each.category == "extra"]
         is_doubtful = attempt.lag.is_doubtful
         attempt.lag = self._lag(attempt, attempt.changed, is_undo=attempt.lag.is_undo) if again.is_comparable else None
         if attempt.lag and is_doubtful:
             attempt.lag = attempt.lag._replace(is_doubtful=True)
 
-    async def _create(self, attempt: "_Attempt", bed: Testbed, *, undo: bool) -> None:
+    async def _create(self, attempt: "_Attempt", trial: Trial, *, undo: bool = False) -> None:
         """Create the samples with the edit made, and then undo it."""
         changes = [
             replace(change, body=attempt.edit.applied_to(change.body)) if change.target == attempt.target else change
             for change in self._plan.steps[0].changes
         ]
-        trial = Trial(bed, self._plan, self._expectation)
-        with self._recording(trial, attempt):
-            async with trial.started():
-                refs = await trial.take(changes)
-                attempt.sample = refs[[change.target for change in changes].index(attempt.target)]
-                checkpoint = await trial.rest(self._quiet)
-                attempt.created = self._differences(checkpoint)
-                is_accepted = not trial.trace.rejected - self._expectation.rejected
-                attempt.is_comparable = (
-                    is_accepted
-                    and not self._complains(attempt, checkpoint)
-                    and _transitions.is_comparable(attempt.edit, attempt.created, self._is_healthy)
-                )
-                if undo and attempt.is_comparable:
-                    with contextlib.suppress(StepRefused):  # the other direction may be allowed
-                        await self._follow(trial, attempt, is_undo=True)
+        refs = await trial.take(changes)
+        attempt.sample = refs[[change.target for change in changes].index(attempt.target)]
+        checkpoint = await trial.rest(self._quiet)
+        attempt.created = self._differences(checkpoint)
+        is_accepted = not trial.trace.rejected - self._expectation.rejected
+        attempt.is_comparable = (
+            is_accepted
+            and not self._complains(attempt, checkpoint)
+            and _transitions.is_comparable(attempt.edit, attempt.created, self._is_healthy)
+        )
+        if undo and attempt.is_comparable:
+            with contextlib.suppress(StepRefused):  # the other direction may be allowed
+                await self._follow(trial, attempt, is_undo=True)
 
-    async def _change(self, attempt: "_Attempt", bed: Testbed) -> None:
+    async def _change(self, attempt: "_Attempt", trial: Trial) -> None:
         """Create the samples as they are, and then make the edit."""
-        trial = Trial(bed, self._plan, self._expectation)
-        with self._recording(trial, attempt):
-            async with trial.started():
-                await trial.take(self._plan.steps[0].changes)
-                await trial.await_state(_CREATE_STEP)
-                await self._follow(trial, attempt, is_undo=False)
-                sample = attempt.sample
-                has_effect = _transitions.has_effect([*attempt.created, *attempt.changed], sample)
-                if is_custom(sample.group) and not has_effect and attempt.edit.sort != "remove":
-                    self._without_effect.append((sample, attempt.edit))
+        await trial.take(self._plan.steps[0].changes)
+        await trial.await_state(_CREATE_STEP)
+        await self._follow(trial, attempt, is_undo=False)
+        sample = attempt.sample
+        has_effect = _transitions.has_effect([*attempt.created, *attempt.changed], sample)
+        if is_custom(sample.group) and not has_effect and attempt.edit.sort != "remove":
+            self._without_effect.append((sample, attempt.edit))
 
     async def _follow(self, trial: Trial, attempt: "_Attempt", *, is_undo: bool) -> None:
         """Make or undo the edit, and wait until the operator has followed it, or will not."""
@@ -147,7 +138,10 @@ class EditSearch:
             return is_visible and not self._lag(attempt, differences, is_undo=is_undo)
 
         edit = attempt.edit.inverse() if is_undo else attempt.edit
-        await trial.take([Change("update", attempt.target, candidates=[edit])], must_change=True)
+        change = Change("update", attempt.target, candidates=[edit])
+        await trial.take([change])
+        if change.is_skipped:
+            raise StepRefused("the edit is not accepted")
         checkpoint = await trial.rest(self._quiet, has_followed)
         found = self._lag(attempt, self._differences(checkpoint), is_undo=is_undo)
         is_novel = found and _transitions.likeness(found) not in map(_transitions.likeness, self._lags)
@@ -175,17 +169,19 @@ class EditSearch:
         await trial.take([Change("update", attempt.target, candidates=[attempt.edit._replace(new=False)])])
         return is_off(await trial.rest(self._quiet, is_off))
 
-    @contextlib.contextmanager
-    def _recording(self, trial: Trial, attempt: "_Attempt") -> Iterator[None]:
-        """Record the permissions that a run needed, and whether the operator panicked or kept exiting."""
+    async def _run(
+        self, work: Callable[["_Attempt", Trial], Awaitable[None]], attempt: "_Attempt", bed: Testbed
+    ) -> None:
+        """Do some work once the operator has started, and record whether it panicked or kept exiting."""
+        trial = Trial(bed, self._expectation)
         failures = []
         try:
-            yield
+            async with trial.running():
+                await trial.await_state(0)
+                await work(attempt, trial)
         except OperatorFailed:
             attempt.is_comparable = False
             failures = ["the operator keeps exiting"]
-        finally:
-            self.permissions |= trial.trace.permissions
         for failure in [f"the operator panics: {panic}" for panic in trial.new_panics()] or failures:
             line = f"{attempt.target}: {_transitions.describe(attempt.sample, attempt.edit)}"
             self._failures[failure] = sorted({*self._failures.get(failure, ()), line})
@@ -213,7 +209,3 @@ class _Attempt:
         self.changed: list[Difference] = []
         self.is_comparable = False
         self.lag: Lag | None = None
-
-
-def _identity(failure: str) -> str:
-    return f"failure:{generic_name(failure.removeprefix('the operator panics: '), ())}"

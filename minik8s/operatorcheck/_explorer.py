@@ -5,6 +5,7 @@ import contextlib
 import time
 from collections.abc import Iterator
 
+from minik8s.cluster.progress import Progress
 from minik8s.operatorcheck import CheckError, _audit, _rbac
 from minik8s.operatorcheck._audit import Observation
 from minik8s.operatorcheck._completion import Unfinished
@@ -13,11 +14,9 @@ from minik8s.operatorcheck._health import complaint
 from minik8s.operatorcheck._learning import Learning
 from minik8s.operatorcheck._permissions import PermissionCheck
 from minik8s.operatorcheck._points import Point, StepActions, all_points, common_actions, merged, schedule, without_code
-from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding, Result
-from minik8s.operatorcheck._search import WAITING_RUNS, Display, Limits, Search
+from minik8s.operatorcheck._search import WAITING_RUNS, Limits, Search
 from minik8s.operatorcheck._testbed import Plan, Pool
-from minik8s.operatorcheck._trial import Expectation
 
 #: The end of the budget is kept for the last reviews and for removing the clusters: these seconds, or this share.
 _RESERVE_SECONDS = 12.0
@@ -27,19 +26,15 @@ _RESERVE_SHARE = 0.15
 class Explorer:
     """Runs one check. ``run`` fills ``result``, which holds the findings so far even if it is cancelled."""
 
-    def __init__(self, plan: Plan, limits: Limits, display: Display) -> None:
+    def __init__(self, plan: Plan, limits: Limits, display: Progress) -> None:
         self.result = Result(limits.seed, accepted=limits.accepted)
         self._plan = plan
         self._limits = limits
         self._display = display
-        self._pool = Pool(plan, limits.jobs + WAITING_RUNS + CONCURRENT_EDITS, display.warn)
-        self._learning = Learning(plan, limits, self._pool, display)
-        self._permissions: set[Permission] = set()
-        self._expectation: Expectation | None = None
-        self._edits: EditSearch | None = None
-        self._unconfirmed: set[str] = set()
+        self._pool = Pool(plan, limits.jobs + WAITING_RUNS + CONCURRENT_EDITS, display.note)
+        self._learning = Learning(self._pool, limits, display)
         account = plan.setup.account
-        self._permission_check = PermissionCheck(plan, self._pool, account) if account else None
+        self._permission_check = PermissionCheck(self._pool, account) if account else None
 
     async def run(self) -> None:
         """Run the check, and remove all clusters however it ends. Raises CheckError or ClusterError."""
@@ -57,9 +52,7 @@ class Explorer:
             self.result.is_interrupted = True
             raise
         finally:
-            self._add_edit_findings()
-            self._add_harmless_differences()
-            self._display.status("removing the clusters")
+            self._display.update("removing the clusters")
             await self._pool.close()
             self.result.seconds = time.monotonic() - began
 
@@ -68,17 +61,19 @@ class Explorer:
         deadline = time.monotonic() + (float("inf") if seconds is None else seconds)
         try:
             async with asyncio.timeout(seconds) as budget:
-                with _first_error():
-                    async with contextlib.AsyncExitStack() as cleanup, asyncio.TaskGroup() as self._tasks:
-                        await self._learn_and_search(cleanup, deadline)
+                async with contextlib.AsyncExitStack() as cleanup, asyncio.TaskGroup() as self._tasks:
+                    await self._learn_and_search(cleanup, deadline)
+        except ExceptionGroup as group:
+            error: Exception = group
+            while isinstance(error, ExceptionGroup):
+                error = error.exceptions[0]
+            raise error from None
         except TimeoutError:
             if not budget.expired():
                 raise
             if not self._learning.is_complete:
                 raise CheckError("the budget ran out during the runs without faults: raise --budget") from None
-            self.result.notes += [f"there was no time to confirm {doubt}" for doubt in sorted(self._unconfirmed)]
             self.result.notes.append("the budget ran out: raise --budget, or continue with --resume and --json's file")
-        self._permissions |= self._search.permissions | (self._edits.permissions if self._edits else set())
 
     async def _learn_and_search(self, cleanup: contextlib.AsyncExitStack, deadline: float) -> None:
         """Start all runs. The faults in the first steps begin while the undisturbed runs still take the later ones."""
@@ -86,32 +81,36 @@ class Explorer:
         learning.start(self._tasks)
         self._expectation = await learning.first_steps()
         self.result.steps = list(self._step_lines())
-        self._search = Search(self._plan, self._limits, self._pool, self._expectation, self.result, self._display)
+        self._search = Search(self._pool, self._limits, self._expectation, self.result, self._display)
         cleanup.push_async_callback(self._search.aclose)
+        cleanup.callback(self._add_harmless_differences)
         if self._plan.edits and not self._limits.only:
-            self._start_edits(learning.observations[0])
+            first = learning.observations[0]
+            objects = first.checkpoints[1].objects
+            is_healthy = {ref: ref in objects and not complaint(objects[ref].obj) for ref in first.applied[1]}
+            edits = EditSearch(self._pool, self._expectation, is_healthy, self._limits.timeout)
+            self._tasks.create_task(edits.explore(self._search.announce))
+            cleanup.callback(self._add_edit_findings, edits)
         if not learning.is_complete:
             self._tasks.create_task(self._search.explore(self._remaining(self._points()), deadline))
             await learning.all_steps()
             self.result.steps = list(self._step_lines())
-        self._permissions |= learning.permissions
         if not self._limits.only:
             self._audit(learning.observations)
         await self._search.explore(self._remaining(self._points()), deadline)
 
-    def _add_edit_findings(self) -> None:
-        if self._edits:
-            remark = "it made the operator follow a change that it otherwise ignores"
-            self._search.withdraw(self._edits.explains, remark)
-            known = {identity for finding in self.result.findings for identity in finding.identities}
-            for finding in self._edits.findings():
-                if not finding.is_among(frozenset(known)):
-                    self.result.findings.append(finding)
-            counts = f"{self._edits.checked} of {len(self._plan.edits)} edits of the samples were checked one by one"
-            self.result.notes.append(counts + (f"; {self._edits.refused} were refused" if self._edits.refused else ""))
+    def _add_edit_findings(self, edits: EditSearch) -> None:
+        remark = "it made the operator follow a change that it otherwise ignores"
+        self._search.withdraw(edits.explains, remark)
+        known = {identity for finding in self.result.findings for identity in finding.identities}
+        for finding in edits.findings():
+            if not finding.is_among(frozenset(known)):
+                self.result.findings.append(finding)
+        counts = f"{edits.checked} of {len(self._plan.edits)} edits of the samples were checked one by one"
+        self.result.notes.append(counts + (f"; {edits.refused} were refused" if edits.refused else ""))
 
     def _add_harmless_differences(self) -> None:
-        if harmless := list(self._expectation.harmless.values()) if self._expectation else []:
+        if harmless := list(self._expectation.harmless.values()):
             explanation = "The state is right, but for notes on how it came about."
             details = [f"at {point.id}: {difference.text}" for point, difference in harmless]
             summary = "Notes that differ after a fault"
@@ -133,16 +132,8 @@ class Explorer:
                     parts.append(str(change.target))
             yield f"{number}. {step.name}: {', '.join(parts)}"
 
-    def _start_edits(self, observation: Observation) -> None:
-        assert self._expectation
-        objects = observation.checkpoints[1].objects
-        is_healthy = {ref: ref in objects and not complaint(objects[ref].obj) for ref in observation.applied[1]}
-        self._edits = EditSearch(self._plan, self._pool, self._expectation, is_healthy, self._limits.timeout)
-        self._tasks.create_task(self._edits.explore(self._search.announce))
-
     def _audit(self, observations: list[Observation]) -> None:
         """Report what the undisturbed runs show. Leftovers and stuck finalizers are first confirmed by a longer run."""
-        assert self._expectation
         for finding in _audit.request_findings(observations[:2], self._plan.titles):
             self._search.add(finding)
         last = self._expectation.baseline.steps - 1
@@ -152,9 +143,8 @@ class Explorer:
         if all(map(_audit.never_healthy, observations)):
             self._tasks.create_task(self._confirm_unhealthy(observations[0]))
         if self._permission_check:
-            self._tasks.create_task(
-                self._permission_check.try_refusals(self._permissions, self._expectation, self._limits.timeout)
-            )
+            used = {permission for observation in observations for permission in observation.trace.permissions}
+            self._tasks.create_task(self._permission_check.try_refusals(used, self._expectation, self._limits.timeout))
         reported: set[object] = set()
         for step in range(1, last + 1):
             observation = observations[0]
@@ -165,13 +155,6 @@ class Explorer:
             elif lingering - reported:
                 self._tasks.create_task(self._confirm_lasting(step))
             reported |= lingering
-
-    async def _linger(self, step: int, doubt: str) -> Observation:
-        """Return a run that has waited after a step for the whole timeout. ``doubt`` says what it is to confirm."""
-        self._unconfirmed.add(doubt)
-        observation = await asyncio.shield(self._search.control(step, linger=True))
-        self._unconfirmed.discard(doubt)
-        return observation
 
     async def _confirm_unhealthy(self, observation: Observation) -> None:
         """Report the samples that never become healthy, and take that back if they only need more time."""
@@ -187,7 +170,10 @@ class Explorer:
             self.result.notes.append("the samples become healthy only after a step counts as done: raise --settle")
 
     async def _confirm_lasting(self, step: int) -> None:
-        observation = await self._linger(step, f"the objects that are left after {self._plan.titles[step]}")
+        doubt = f"there was no time to confirm the objects that are left after {self._plan.titles[step]}"
+        self.result.notes.append(doubt)
+        observation = await asyncio.shield(self._search.control(step, linger=True))
+        self.result.notes.remove(doubt)
         if step < len(observation.checkpoints):
             self._add_lasting(observation, step)
 
@@ -199,14 +185,14 @@ class Explorer:
         """Compare what all runs used, including the paths that only a fault takes, with what the setup grants."""
         setup = self._plan.setup
         account = setup.account
-        self.result.roles = _rbac.minimal_roles(self._permissions, account)
+        self.result.roles = _rbac.minimal_roles(self._pool.permissions, account)
         if account is None or self._permission_check is None:
             self.result.notes.append("to compare the used permissions with the granted ones, add the RBAC to --setup")
             return
-        await self._permission_check.review(self._permissions)
+        await self._permission_check.review(self._pool.permissions)
         for finding in self._permission_check.findings():
             self._search.add(finding)
-        unused = _rbac.unused(setup.objects, account, self._permissions)
+        unused = _rbac.unused(setup.objects, account, self._pool.permissions)
         self.result.unused = list(map(str, unused))
         if unused:
             explanation = "No run needed these grants. Other samples or steps may."
@@ -219,7 +205,6 @@ class Explorer:
 
     def _points(self) -> list[Point]:
         """Return the fault points in the steps that are known by now, in the order to try them."""
-        assert self._expectation
         if self._limits.only is not None:
             return list(self._limits.only)
         observations = self._learning.observations
@@ -229,7 +214,8 @@ class Explorer:
             traces = [observation.trace.steps[step] for observation in observations]
             writes = common_actions([trace.writes for trace in traces], baseline.names, self._plan.namespace)
             events = common_actions([trace.events for trace in traces], baseline.names, self._plan.namespace)
-            applied_next = self._applied_in(step + 1) if step + 1 < baseline.steps else set()
+            following = self._plan.steps[step].changes if step + 1 < baseline.steps else ()
+            applied_next = {change.target.kind for change in following if change.verb == "apply"}
             deleted = {ref.kind for ref in observations[0].deleted[step]}
             steps.append(StepActions(writes, events, frozenset(deleted & applied_next), self._repeated_by(step)))
         accepts_stale = any(observation.trace.accepts_stale for observation in observations)
@@ -240,7 +226,7 @@ class Explorer:
         left_out = len({*map(without_code, points)} - {*map(without_code, distinct)})
         if self._learning.is_complete and left_out:
             self.result.notes.append(f"{left_out} further fault points are equivalent to these, and are not counted")
-        return self._schedule(distinct)
+        return schedule(distinct, self._limits.seed)
 
     def _remaining(self, points: list[Point]) -> list[Point]:
         """Enter the points that are new into the result, and return those that no earlier check has explored."""
@@ -266,21 +252,3 @@ class Explorer:
             return 1
         edits = [[(change.target, change.edit) for change in each if change.edit] for each in changes]
         return edits.index(edits[step]) if edits[step] and edits[step] in edits[:step] else None
-
-    def _schedule(self, points: list[Point]) -> list[Point]:
-        return schedule(points, self._limits.seed)
-
-    def _applied_in(self, step: int) -> set[str]:
-        return {change.target.kind for change in self._plan.steps[step - 1].changes if change.verb == "apply"}
-
-
-@contextlib.contextmanager
-def _first_error() -> Iterator[None]:
-    """Raise the first error of a task group instead of the group."""
-    try:
-        yield
-    except ExceptionGroup as group:
-        error: BaseException = group
-        while isinstance(error, ExceptionGroup):
-            error = error.exceptions[0]
-        raise error from None

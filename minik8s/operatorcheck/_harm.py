@@ -130,7 +130,8 @@ def by_cause(runs: Sequence[WrongRun]) -> list[list[list[WrongRun]]]:
     """Return the groups of :func:`by_harm` for each cause. One bug does different harm in different steps."""
     causes: list[list[list[WrongRun]]] = []
     for group in by_harm(runs):
-        related = (cause for cause in causes if any(_share_a_fault(group, other) for other in cause))
+        marks = set(_marks(group))
+        related = (cause for cause in causes if any(marks.intersection(_marks(other)) for other in cause))
         if cause := next(related, None):
             cause.append(group)
         else:
@@ -138,26 +139,19 @@ def by_cause(runs: Sequence[WrongRun]) -> list[list[list[WrongRun]]]:
     return causes
 
 
-def _share_a_fault(first: Sequence[WrongRun], second: Sequence[WrongRun]) -> bool:
-    return not {mark for run in first for mark in _marks(run)}.isdisjoint(
-        mark for run in second for mark in _marks(run)
-    )
-
-
-def _marks(run: WrongRun) -> Iterator[Hashable]:
+def _marks(runs: Sequence[WrongRun]) -> Iterator[Hashable]:
     """Yield what two confirmed runs with one sort of fault have in common if they meet the same code: the write or
     event, or the category of the harm and either its object or the step and the verb.
     """
-    if not run.is_confirmed:
-        return
-    point = run.point
-    worst = run.differences[0]
-    fault = CLASSES["crash" if point.fault == "lost-reply" else point.fault]  # either way the write may be repeated
-    if worst.kind:
-        yield fault, worst.category, worst.kind, generic_name(worst.ref.name, ())
-    if point.action:
-        yield fault, point.action.verb, point.action.kind, generic_name(point.action.name, ())
-        yield fault, point.step, point.action.verb, worst.category
+    for run in (run for run in runs if run.is_confirmed):
+        point = run.point
+        worst = run.differences[0]
+        fault = CLASSES["crash" if point.fault == "lost-reply" else point.fault]  # either way the write may be repeated
+        if worst.kind:
+            yield fault, worst.category, worst.kind, generic_name(worst.ref.name, ())
+        if point.action:
+            yield fault, point.action.verb, point.action.kind, generic_name(point.action.name, ())
+            yield fault, point.step, point.action.verb, worst.category
 
 
 def _rank(run: WrongRun) -> tuple[Severity, bool, int, int, str]:

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import os
 import socket
-from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -13,6 +12,7 @@ from urllib.parse import urlsplit
 import orjson
 
 from minik8s.apimachinery import meta
+from minik8s.cluster.certs.kubeconfig import Access, render
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import write
@@ -76,20 +76,24 @@ class Host:
         self._in_cluster = in_cluster or self._has_api_names
         self.operator = OperatorProcess(self._sandbox, self._launch, folder, 443 if self._has_api_names else 0)
         self._servers: list[asyncio.Server] = []
-        self._tasks: set[asyncio.Task[None]] = set()
         self._mounted: dict[Path, set[Path]] = {}
         self._published: dict[int, asyncio.Task[asyncio.Server]] = {}
-        self._port_taken: PortTaken | None = None
+        #: Why a webhook of the operator cannot be reached in this run.
+        self.port_taken: PortTaken | None = None
 
     async def prepare(self, observer: Observer, certificate: Mapping[str, bytes]) -> None:
-        """Write the operator's files and route its Services. The setup has been applied."""
+        """Write the operator's files and route its Services. The setup has been applied; ``reset`` must follow."""
         self._observer = observer
-        self._credentials = self._issue_credentials()
+        # The service account by name, but allowed everything, so that a missing rule is reported and stops no run.
+        account = self._setup.account
+        user = account.user[:64] if account else "operator"
+        groups = ("system:masters", *(account.groups if account else ()))
+        observer.proxy.pki.ensure(Request("operator", user, groups, client=True))
         self._mounts = self._setup.mounts()
         self._write(_SERVICE_ACCOUNT / "namespace", self._setup.operator_namespace.encode())
         self._write(_SERVICE_ACCOUNT / "token", None)  # of the Pod in which a CI job runs
         if self._in_cluster:
-            self._write(_SERVICE_ACCOUNT / "token", observer.proxy.issue_token(*self._subject()).encode())
+            self._write(_SERVICE_ACCOUNT / "token", observer.proxy.issue_token(user, groups).encode())
             self._write(_SERVICE_ACCOUNT / "ca.crt", observer.proxy.authority.read_bytes())
         if self._has_api_names:
             known = _HOSTS.read_bytes() if _HOSTS.exists() else b""
@@ -97,23 +101,16 @@ class Host:
         if not any(mount.source and mount.path == _CERTIFICATES for mount in self._mounts):
             for name, content in certificate.items():
                 self._write(_CERTIFICATES / name, content)
-        for mount in self._mounts:
-            self._sync(mount)
         for ref, service in self._setup.webhook_services().items():
             await self._route(ref, service["spec"]["ports"])
-        for ref, version in observer.recorder.objects.items():
-            self._on_change(ref, None, version)
+        for mount in self._mounts:
+            self._sync(mount)
         observer.recorder.listeners.append(self._on_change)
-
-    def check(self) -> None:
-        """Raise PortTaken if a webhook of the operator cannot be reached."""
-        if self._port_taken:
-            raise self._port_taken
 
     async def reset(self) -> None:
         """Give up the ports of the last run's webhooks. The cluster is in the state after the setup again."""
         await self._unpublish()
-        self._port_taken = None
+        self.port_taken = None
         for version in self._observer.recorder.objects.values():
             self._publish_urls(version.obj)
 
@@ -121,39 +118,15 @@ class Host:
         await self._unpublish()
         for server in self._servers:
             server.close()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
         await asyncio.to_thread(self._sandbox.close)
 
     # -- credentials and variables --
 
-    def _subject(self) -> tuple[str, tuple[str, ...]]:
-        """Return the operator's user and groups: the service account by name, but allowed everything, so that a missing
-        rule is reported instead of stopping the run.
-        """
-        account = self._setup.account
-        return account.user[:64] if account else "operator", ("system:masters", *(account.groups if account else ()))
-
-    def _issue_credentials(self) -> dict[str, str]:
-        """Return the kubeconfig's user."""
-        pki = self._observer.proxy.pki
-        pki.ensure(Request("operator", *self._subject(), client=True))
-        files = {"client-certificate-data": pki.certificate("operator"), "client-key-data": pki.key("operator")}
-        return {key: b64encode(path.read_bytes()).decode() for key, path in files.items()}
-
     def _launch(self, url: str) -> tuple[Sequence[str], Mapping[str, str]]:
         """Write a kubeconfig for the proxy at ``url``, and return the operator's command and environment."""
-        authority = b64encode(self._observer.proxy.authority.read_bytes()).decode()
-        context = {"cluster": "check", "user": "operator", "namespace": self._setup.operator_namespace}
-        kubeconfig = orjson.dumps({
-            "apiVersion": "v1",
-            "kind": "Config",
-            "current-context": "check",
-            "contexts": [{"name": "check", "context": context}],
-            "clusters": [{"name": "check", "cluster": {"server": url, "certificate-authority-data": authority}}],
-            "users": [{"name": "operator", "user": self._credentials}],
-        })  # fmt: skip
+        config = render(Access("check", url, "operator", "operator"), self._observer.proxy.pki)
+        config["contexts"][0]["context"]["namespace"] = self._setup.operator_namespace
+        kubeconfig = orjson.dumps(config)
         write(self._folder / "operator.kubeconfig", kubeconfig)
         if self._root:  # for a client that ignores $KUBECONFIG
             self._root.write(Path("/", os.path.expanduser("~"), ".kube/config"), kubeconfig)
@@ -216,7 +189,7 @@ class Host:
         for port in ports:
             listener = socket.create_server(("127.0.0.1", 0))
             relays.append({"name": port.get("name", ""), "port": listener.getsockname()[1], "protocol": "TCP"})
-            self._servers.append(await self._serve(listener, port["targetPort"]))
+            self._servers.append(await asyncio.start_server(partial(self._relay, port["targetPort"]), sock=listener))
         labels = {"endpointslice.kubernetes.io/skip-mirror": "true"}
         metadata = {"name": service.name, "namespace": service.namespace, "uid": meta.new_uid(), "labels": labels}
         subsets = [{"addresses": [{"ip": "127.0.0.1"}], "ports": relays}]
@@ -236,9 +209,9 @@ class Host:
         try:
             listener = socket.create_server(("127.0.0.1", port))
         except OSError as error:
-            self._port_taken = PortTaken(port, error)
+            self.port_taken = PortTaken(port, error)
             return
-        self._published[port] = asyncio.create_task(self._serve(listener, port))
+        self._published[port] = asyncio.create_task(asyncio.start_server(partial(self._relay, port), sock=listener))
 
     async def _unpublish(self) -> None:
         while self._published:
@@ -246,15 +219,8 @@ class Host:
             server = await starting
             server.close()
 
-    async def _serve(self, listener: socket.socket, port: int) -> asyncio.Server:
-        return await asyncio.start_server(partial(self._accept, port), sock=listener)
-
-    def _accept(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        task = asyncio.create_task(self._relay(port, reader, writer))
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-
     async def _relay(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Relay one connection to the operator. It ends with the operator at the latest."""
         with contextlib.closing(writer), contextlib.suppress(OSError), self._sandbox.socket() as inner:
             inner.setblocking(False)
             await asyncio.get_running_loop().sock_connect(inner, ("127.0.0.1", port))

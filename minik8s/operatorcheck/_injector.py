@@ -5,19 +5,18 @@ import contextlib
 from collections import Counter
 from collections.abc import AsyncGenerator, Callable
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
 import orjson
 
+from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.operatorcheck import _staleview
-from minik8s.operatorcheck._baseline import Names
-from minik8s.operatorcheck._calls import Call, Reply, status_object
+from minik8s.operatorcheck._calls import Call, Reply
 from minik8s.operatorcheck._checkpoint import Ref, name_pattern
 from minik8s.operatorcheck._points import ERROR_CODES, Action, Numbering, Occurrence, Point, StepTrace
 from minik8s.operatorcheck._proxy import Forward
 from minik8s.operatorcheck._rbac import Permission, permissions
-from minik8s.operatorcheck._recorder import Recorder
+from minik8s.operatorcheck._recorder import Recorder, split_lines
 
 #: A request that is repeated more often than this in a step is polling, and no longer a sign of progress.
 _REPEATS = 4
@@ -26,17 +25,10 @@ _FAILURES = {
     503: ("ServiceUnavailable", "the server is currently unable to handle the request"),
     504: ("Timeout", "Timeout: request did not complete within requested timeout - context deadline exceeded"),
 }
-_EXPIRED = orjson.dumps({"type": "ERROR", "object": status_object(410, "Expired", "too old resource version")}) + b"\n"
+_EXPIRED = orjson.dumps({"type": "ERROR", "object": StatusError(410, "Expired", "too old resource version").status()})
 
 #: The group, plural and namespace of a watch.
 WatchKey = tuple[str, str, str]
-
-
-class Request(NamedTuple):
-    """A request for an object, without what differs between its repetitions."""
-
-    occurrence: Occurrence
-    is_write: bool
 
 
 @dataclass
@@ -59,49 +51,36 @@ class Trace:
     accepts_stale: bool = False
 
 
-@dataclass
-class Hooks:
-    """What the injector calls: ``progress`` on a sign of work, and ``crash``, which must disconnect the operator."""
-
-    progress: Callable[[], None]
-    crash: Callable[[], None]
-
-
 class Injector:
     """Handles the operator's requests. ``kinds`` maps a group and plural to the kind; ``client`` limits the writes that
-    are fault points to those of one user or User-Agent.
+    are fault points to those of one user or User-Agent. ``progress`` is called on each sign of work.
 
     ``has_injected`` says whether the fault was injected. A watch that it holds back goes on when ``released`` is set.
     ``requests`` lists the requests since it was last cleared, and ``watches`` counts the open watches. Requests
-    that need one of the ``forbidden`` permissions get a 403.
+    that need one of the ``forbidden`` permissions get a 403, and none is answered once it ``has_crashed``.
     """
 
     def __init__(
-        self,
-        recorder: Recorder,
-        kinds: Callable[[Call], str],
-        numbering: tuple[Names, str],
-        point: Point | None,
-        hooks: Hooks,
-        client: str = "",
+        self, recorder: Recorder, kinds: Callable[[Call], str], numbering: Numbering, progress: Callable[[], None]
     ) -> None:
+        self.client = ""
+        self.has_crashed = False
         self.trace = Trace()
         self.forbidden: frozenset[Permission] = frozenset()
         self.is_stale = False
         self.is_connected = False
         self.in_flight = 0
-        self.requests: list[Request] = []
+        self.requests: list[Occurrence] = []
         self.watches: Counter[WatchKey] = Counter()
         self.awaited: set[WatchKey] = set()
         self._recorder = recorder
         self._kinds = kinds
-        self._names, self._namespace = numbering
-        self._hooks = hooks
-        self._client = client
+        self._numbering = numbering
+        self._progress = progress
         self._highest_revision = 0
         self._repeats: Counter[tuple[str, str]] = Counter()
         self._events: set[tuple[str, str, int]] = set()
-        self.arm(point)
+        self.arm(None)
         self.begin_step()
 
     def arm(self, point: Point | None) -> None:
@@ -113,10 +92,11 @@ class Injector:
 
     def begin_step(self) -> None:
         self.trace.steps.append(StepTrace())
-        self._numbering = Numbering(self._names, self._namespace)
+        self._numbering.counts.clear()
         self._repeats.clear()
 
     def restarted(self) -> None:
+        self.has_crashed = False
         self.is_connected = False
         self._repeats.clear()
 
@@ -127,6 +107,8 @@ class Injector:
 
     async def handle(self, call: Call, forward: Forward) -> Reply:
         """Answer one request of the operator, and record the progress, permissions and Leases that it shows."""
+        if self.has_crashed:
+            await asyncio.Future()  # until the supervisor disconnects it
         self.is_connected = True
         self._repeats[call.verb, call.path] += 1
         is_new = self._repeats[call.verb, call.path] <= (1 if call.is_bookkeeping else _REPEATS)
@@ -137,7 +119,7 @@ class Injector:
         finally:
             self.in_flight -= is_progress
         if is_progress:
-            self._hooks.progress()
+            self._progress()
 
         self.trace.permissions.update(permissions(call, reply.status))
         if call.plural == "leases" and call.verb in ("create", "update", "patch") and reply.status < 300:
@@ -152,7 +134,7 @@ class Injector:
         if call.is_bookkeeping or call.header("upgrade"):
             return await forward(call)
         occurrence = self._occurrence(call)
-        self.requests.append(Request(occurrence, call.is_write))
+        self.requests.append(occurrence)
         if call.is_write:
             return await self._write(call, occurrence, forward)
         accepts_stale = _staleview.accepts(call)
@@ -174,7 +156,7 @@ class Injector:
             name = known.pattern
         else:
             name = name_pattern(call.name, "")
-        return Occurrence(call.verb, ref._replace(name=name), call.subresource)
+        return Occurrence(call.verb, ref._replace(name=name), call.subresource, call.is_write)
 
     def _fault_at(self, action: Action) -> str:
         """Return the fault to inject at this action, or an empty string."""
@@ -186,7 +168,7 @@ class Injector:
 
     async def _write(self, call: Call, occurrence: Occurrence, forward: Forward) -> Reply:
         """Forward a write, and inject the fault before or after it if it is the fault point."""
-        if self._client and call.user != self._client and not call.header("user-agent").startswith(self._client):
+        if self.client and call.user != self.client and not call.header("user-agent").startswith(self.client):
             return await forward(call)
         if (fault := self._fault_at(self._numbering.peek(occurrence))) in ERROR_CODES:
             return self._fail(ERROR_CODES[fault])
@@ -204,13 +186,13 @@ class Injector:
             return self._fail(504)
         elif fault == "crash":
             self.has_injected = True
-            self._hooks.crash()
+            self.has_crashed = True
             await asyncio.Future()  # the disconnect cancels this
         return reply
 
     def _fail(self, code: int) -> Reply:
         self.has_injected = True
-        self._hooks.progress()
+        self._progress()
         return Reply.failure(code, *_FAILURES[code])
 
     def _record_write(self, call: Call, occurrence: Occurrence, reply: Reply, before: int) -> bool:
@@ -240,22 +222,19 @@ class Injector:
         # A watch may begin with the objects that exist, which are no changes.
         start = call.query.get("resourceVersion", "")
         known = int(start) if start.isdecimal() and int(start) and not call.flag("sendInitialEvents") else self.revision
-        tail = b""
         try:
-            async with contextlib.aclosing(stream):
-                async for chunk in stream:
-                    *lines, tail = (tail + chunk).split(b"\n")
-                    for line in lines:
-                        event = orjson.loads(line)
-                        revision = _revision(event["object"].get("metadata") or {})
-                        if from_old_view and revision > view_revision:
-                            await caught_up.wait()
-                        if revision > known and self._hides(call, event, revision):
-                            await self.released.wait()
-                            self.awaited.add(key)
-                            yield _EXPIRED
-                            return
-                        yield line + b"\n"
+            async with contextlib.aclosing(stream), contextlib.aclosing(split_lines(stream)) as lines:
+                async for line in lines:
+                    event = orjson.loads(line)
+                    revision = _revision(event["object"].get("metadata") or {})
+                    if from_old_view and revision > view_revision:
+                        await caught_up.wait()
+                    if revision > known and self._hides(call, event, revision):
+                        await self.released.wait()
+                        self.awaited.add(key)
+                        yield _EXPIRED + b"\n"
+                        return
+                    yield line + b"\n"
         finally:
             self.watches[key] -= 1
 

@@ -5,12 +5,12 @@ import math
 import time
 from functools import partial
 
+from minik8s.cluster.progress import Progress
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._audit import Observation
 from minik8s.operatorcheck._editsearch import CONCURRENT_EDITS
-from minik8s.operatorcheck._rbac import Permission
-from minik8s.operatorcheck._search import Display, Limits
-from minik8s.operatorcheck._testbed import Plan, Pool, Testbed
+from minik8s.operatorcheck._search import Limits
+from minik8s.operatorcheck._testbed import Pool
 from minik8s.operatorcheck._trial import Expectation, Trial
 
 #: After this share of the budget, the first two runs begin no further derived step.
@@ -25,29 +25,24 @@ class Learning:
     Call ``start``, ``first_steps``, and then ``all_steps`` unless it ``is_complete`` already.
     """
 
-    def __init__(self, plan: Plan, limits: Limits, pool: Pool, display: Display) -> None:
+    def __init__(self, pool: Pool, limits: Limits, display: Progress) -> None:
         self.observations: list[Observation] = []
         self.is_complete = False
-        self._plan = plan
         self._limits = limits
         self._pool = pool
         self._display = display
         self._expectation: Expectation
         # An earlier check is continued only if all steps are the same, so that must be known before any fault.
         has_two_stages = limits.only is None and limits.earlier is None
-        self._last_early_step = sum(not (has_two_stages and step.is_derived) for step in plan.steps)
+        self._last_early_step = sum(not (has_two_stages and step.is_derived) for step in pool.plan.steps)
         self._runs: list[asyncio.Task[Observation]] = []
         self._early: list[asyncio.Future[Observation]] = []
         self._varying: set[tuple[str, str]] = set()
         self._growth: asyncio.Task[None] | None = None
 
-    @property
-    def permissions(self) -> set[Permission]:
-        return {permission for observation in self.observations for permission in observation.trace.permissions}
-
     def start(self, tasks: asyncio.TaskGroup) -> None:
         """Start the first two runs. They mostly wait, so the clusters for the faults start meanwhile."""
-        self._display.status("starting a cluster, and running the steps without faults")
+        self._display.update("starting a cluster, and running the steps without faults")
         has_budget = self._limits.only is None
         until = time.monotonic() + _LEARNING_SHARE * self._limits.budget if has_budget else math.inf
         self._early = [asyncio.Future(), asyncio.Future()]
@@ -57,7 +52,7 @@ class Learning:
 
     async def _wait_out(self, early: asyncio.Future[Observation], until: float) -> Observation:
         """Make one of the first two runs. ``early`` gets its observation once only derived steps are left."""
-        last = len(self._plan.steps)
+        last = len(self._pool.plan.steps)
 
         def on_step(observation: Observation) -> None:
             is_past_early_steps = self._last_early_step < len(observation.checkpoints) <= last
@@ -65,9 +60,7 @@ class Learning:
                 early.set_result(observation)
 
         observe = partial(Trial.observe, last=last, timeout=self._limits.timeout, until=until, on_step=on_step)
-        observation = await self._pool.run(
-            lambda bed: observe(Trial(bed, self._plan, None), accepted=self._limits.accepted)
-        )
+        observation = await self._pool.run(lambda bed: observe(Trial(bed, None), accepted=self._limits.accepted))
         if not early.done():
             early.set_result(observation)
         return observation
@@ -83,7 +76,7 @@ class Learning:
             observations = [run.result() for run in self._runs]
         else:
             steps = min(steps, self._last_early_step + 1)
-        self._display.status("running the steps once more, to learn what varies")
+        self._display.update("running the steps once more, to learn what varies")
         self.observations = [*observations, await self._repeat(observations, steps - 1)]
         self._expectation = Expectation(self.observations)
         if is_last_stage:
@@ -103,13 +96,7 @@ class Learning:
     async def _repeat(self, observations: list[Observation], last: int) -> Observation:
         """Make a third run. It needs no timeout, since the others have shown whether a deletion is stuck."""
         expectation = Expectation(observations)
-
-        async def run(bed: Testbed) -> Observation:
-            trial = Trial(bed, self._plan, expectation)
-            trial.varying = self._varying
-            return await trial.observe(last, timeout=0.0)
-
-        return await self._pool.run(run)
+        return await self._pool.run(lambda bed: Trial(bed, expectation, varying=self._varying).observe(last, 0.0))
 
     def _complete(self) -> None:
         observations = self.observations

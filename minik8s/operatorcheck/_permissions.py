@@ -7,7 +7,7 @@ from minik8s.operatorcheck._baseline import Difference
 from minik8s.operatorcheck._harm import worst_first
 from minik8s.operatorcheck._rbac import Account, Permission
 from minik8s.operatorcheck._report import Finding
-from minik8s.operatorcheck._testbed import Plan, Pool
+from minik8s.operatorcheck._testbed import Pool
 from minik8s.operatorcheck._trial import Expectation, Trial
 
 _READS = ("get", "list", "watch")
@@ -16,8 +16,7 @@ _READS = ("get", "list", "watch")
 class PermissionCheck:
     """Compares used permissions with those of ``account``. Permissions here have no ``name``."""
 
-    def __init__(self, plan: Plan, pool: Pool, account: Account) -> None:
-        self._plan = plan
+    def __init__(self, pool: Pool, account: Account) -> None:
         self._pool = pool
         self._account = account
         self._reviewed: set[Permission] = set()
@@ -53,13 +52,11 @@ class PermissionCheck:
         """
         await self.review(used)
         missing = frozenset(self._missing)
-        if not self._plan.command:
+        if not self._pool.plan.command:
             self._tolerated = {needed for needed in missing if needed.verb in _READS}
         elif missing:
             self._undecided = set(missing)
-            differences = await self._pool.run(
-                lambda bed: Trial(bed, self._plan, expectation, awaits_watches=False).refuse(missing, timeout)
-            )
+            differences = await self._pool.run(lambda bed: Trial(bed, expectation).refuse(missing, timeout))
             self._undecided = set()
             self._harm = worst_first(differences)
             self._tolerated = set() if self._harm else set(missing)

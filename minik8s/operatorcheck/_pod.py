@@ -11,6 +11,7 @@ import time
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.poddefaults import containers_of
 from minik8s.cluster.operations import images
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
@@ -32,7 +33,7 @@ _FATAL_WAITING_REASONS = frozenset((
 
 def load_images(home: Home, setup: Setup) -> None:
     """Copy the operator's images from docker or podman, if they are there. The kubelet pulls any other. Blocks."""
-    for image in sorted({container["image"] for container in _containers(setup.template["spec"])}):
+    for image in sorted({container["image"] for container in containers_of(setup.template["spec"])}):
         if image.startswith("mk8s.local/") or not _is_in_an_engine(image):
             continue
         command = [sys.executable, "-P", "-m", "minik8s", "image", "load", f"--name={home.name}", "--", image]
@@ -40,10 +41,6 @@ def load_images(home: Home, setup: Setup) -> None:
         process = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
         if process.returncode:
             raise CheckError(f"cannot load the image {image}: {process.stderr.strip()}")
-
-
-def _containers(pod_spec: Object) -> list[Object]:
-    return [*(pod_spec.get("initContainers") or ()), *pod_spec["containers"]]
 
 
 def _is_in_an_engine(image: str) -> bool:
@@ -58,7 +55,7 @@ def pod_of(setup: Setup, name: str, host: str, port: int) -> Object:
     template = copy.deepcopy(setup.template)
     spec = template["spec"]
     address = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": str(port)}
-    for container in _containers(spec):
+    for container in containers_of(spec):
         for key in ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle", "resources"):
             container.pop(key, None)
         container["imagePullPolicy"] = "IfNotPresent"

@@ -14,6 +14,7 @@ _T = TypeVar("_T")
 Fault = Literal[
     "crash", "lost-reply", "error-500", "error-503", "stale", "unseen", "unseen-until-next", "unseen-until-restart"
 ]
+_WRITE_FAULTS: tuple[Fault, ...] = ("crash", "lost-reply", "error-500", "error-503")
 ERROR_CODES = {"error-500": 500, "error-503": 503}
 #: Fault -> the class under which reports count it.
 CLASSES: dict[Fault, str] = {
@@ -50,11 +51,12 @@ class Action(NamedTuple):
 
 
 class Occurrence(NamedTuple):
-    """A write or a watch event as it was recorded. ``ref`` has ``prefix*`` for a generated name."""
+    """A request or a watch event as it was recorded. ``ref`` has ``prefix*`` for a generated name."""
 
     verb: str
     ref: Ref
     subresource: str = ""
+    is_write: bool = False
 
 
 class Numbering:
@@ -63,7 +65,7 @@ class Numbering:
     def __init__(self, names: Names, namespace: str) -> None:
         self._names = names
         self._namespace = namespace
-        self._counts: Counter[Action] = Counter()
+        self.counts: Counter[Action] = Counter()
 
     def peek(self, occurrence: Occurrence) -> Action:
         """Return the action that this occurrence would be."""
@@ -71,11 +73,11 @@ class Numbering:
         kind = "/".join(filter(None, (ref.kind, occurrence.subresource)))
         name = ref.name if ref.namespace in ("", self._namespace) else f"{ref.namespace}/{ref.name}"
         first = Action(occurrence.verb, kind, name)
-        return first._replace(occurrence=self._counts[first] + 1)
+        return first._replace(occurrence=self.counts[first] + 1)
 
     def count(self, occurrence: Occurrence) -> Action:
         action = self.peek(occurrence)
-        self._counts[action._replace(occurrence=1)] += 1
+        self.counts[action._replace(occurrence=1)] += 1
         return action
 
 
@@ -174,10 +176,7 @@ def all_points(steps: Sequence[StepActions], *, stale: bool) -> list[Point]:
 
 def _points_of(number: int, step: StepActions) -> Iterator[Point]:
     for write in step.writes:
-        yield Point("crash", number, write)
-        yield Point("lost-reply", number, write)
-        yield Point("error-500", number, write)
-        yield Point("error-503", number, write)
+        yield from (Point(fault, number, write) for fault in _WRITE_FAULTS)
     for event in step.events if number else ():
         yield Point("unseen", number, event)
         if event.verb == "DELETED" and event.kind in step.recreated:
@@ -269,18 +268,14 @@ def schedule(points: Sequence[Point], seed: int) -> list[Point]:
     seed decides the rest, and whether a write fails with 500 or with 503.
     """
     random = Random(seed)
-    by_place = {(_likeness(point), point[1:]): point for point in _shuffled(points, random)}
+    by_place = {(_likeness(point), point[1:]): point for point in random.sample(points, len(points))}
     first_step = {point.action: point.step for point in sorted(points, key=lambda point: -point.step)}
-    ordered = _shuffled(list(by_place.values()), random)
+    ordered = random.sample(list(by_place.values()), len(by_place))
     ordered.sort(key=lambda point: (_mildness(point), point.step > first_step[point.action]))
     ordered = in_turns(ordered, lambda point: (_likeness(point), point.step))
     ordered = in_turns(ordered, lambda point: (_likeness(point), point.step == 0))
     ordered = in_turns(ordered, lambda point: (CLASSES[point.fault], point.step == 0))
     return sorted(ordered, key=lambda point: point.step == 0)
-
-
-def _shuffled(points: Sequence[Point], random: Random) -> list[Point]:
-    return random.sample(points, len(points))
 
 
 def _mildness(point: Point) -> int:

@@ -16,7 +16,7 @@ from typing import Any
 
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.parts import Request
-from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.home import Home, write
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httpstream import Connection, HttpError, Location, StreamedResponse
@@ -37,7 +37,8 @@ class Proxy:
         authority = Pki(home.pki)
         authority.authority("ca", "kubernetes")
         self.pki = authority.below(str(folder))
-        self.authority = authority.certificate("ca")
+        self.authority = self.pki.certificate("ca")
+        write(self.authority, authority.certificate("ca").read_bytes())
         self._port = spec.port("apiserver-0")
         self._upstreams: dict[tuple[str, ...], _Upstream] = {}
         self._tokens: dict[str, tuple[str, ...]] = {}
@@ -100,7 +101,8 @@ class Proxy:
                     call.headers = [pair for pair in call.headers if pair[0] != "authorization"]
                 upstream = self._upstream(token_subject or subject)
                 if call.header("upgrade"):
-                    await upstream.tunnel(call, handler, reader, writer)
+                    await handler(call, _switching_protocols)
+                    await httpstream.splice(await upstream.exchange(call), reader, writer)
                     return
                 reply = await handler(call, upstream.forward)
                 writer.write(reply.head + reply.body)
@@ -134,7 +136,7 @@ class _Upstream:
         self._idle: list[Connection] = []
 
     async def forward(self, call: Call) -> Reply:
-        response = await self._exchange(call)
+        response = await self.exchange(call)
         headers = tuple(pair for pair in response.listed if pair[0] != "connection")
         if call.is_stream and response.status == 200:
             return Reply(response.status, headers, stream=response.body())
@@ -148,18 +150,7 @@ class _Upstream:
             self._idle.append((response.reader, response.writer))
         return Reply(response.status, headers, body)
 
-    async def tunnel(
-        self, call: Call, handler: Handler, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-    ) -> None:
-        """Serve a request that upgrades its connection, as exec does. The handler only learns that it was made."""
-
-        async def accepted(_: Call) -> Reply:
-            return Reply(101)
-
-        await handler(call, accepted)
-        await httpstream.splice(await self._exchange(call), reader, writer)
-
-    async def _exchange(self, call: Call) -> StreamedResponse:
+    async def exchange(self, call: Call) -> StreamedResponse:
         while self._idle and self._idle[-1][0].at_eof():
             self._idle.pop()[1].close()
         connection = self._idle.pop() if self._idle else await httpstream.connect(self._location)
@@ -168,6 +159,11 @@ class _Upstream:
     def close(self) -> None:
         for _, writer in self._idle:
             writer.transport.abort()
+
+
+async def _switching_protocols(_: Call) -> Reply:
+    """Stand in for the server if a request upgrades its connection, as exec does. A handler only learns of those."""
+    return Reply(101)
 
 
 def _is_from_this_machine(writer: asyncio.StreamWriter) -> bool:

@@ -3,7 +3,7 @@
 import asyncio
 import re
 from base64 import b64decode, b64encode
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -88,7 +88,7 @@ class Recorder:
 
     async def _watch(self) -> None:
         """Record each change after ``revision``, until the store ends the watch."""
-        async for line in _lines(await self._open_watch()):
+        async for line in split_lines(await self._open_watch()):
             watch_response = orjson.loads(line)["result"]
             for event in watch_response.get("events") or ():
                 self._record(event["kv"], deleted=event.get("type") == "DELETE")
@@ -129,24 +129,18 @@ class Recorder:
         if is_control_planes or key.startswith(_IGNORED):
             return
 
-        old: Version | None
-        if deleted:
-            if key not in self._refs:
-                return
-            ref = self._refs.pop(key)
-            old = self.objects.pop(ref)
-            new = None
-        else:
-            new = Version(_decoded(key, value))
-            ref = Ref.from_object(new.obj)
+        new = None if deleted else Version(_decoded(key, value))
+        if not (ref := Ref.from_object(new.obj) if new else self._refs.pop(key, None)):
+            return
+        old = self.objects.pop(ref, None)
+        if new:
             self._refs[key] = ref
-            old = self.objects.get(ref)
             self.objects[ref] = new
         for listener in self.listeners:
             listener(ref, old, new)
 
 
-async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
     """Yield the complete lines of a byte stream, whose chunks may end in the middle of one."""
     partial_line = b""
     async for chunk in chunks:

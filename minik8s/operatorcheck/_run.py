@@ -6,7 +6,6 @@ import re
 import time
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from pathlib import Path
 
 from minik8s.apimachinery import meta
@@ -15,13 +14,12 @@ from minik8s.cluster.state.home import Home
 from minik8s.diagnosis import records
 from minik8s.kubeclient import ApiError, Client, discovery
 from minik8s.operatorcheck import CheckError
-from minik8s.operatorcheck._baseline import Names
-from minik8s.operatorcheck._calls import Call, Reply
+from minik8s.operatorcheck._calls import Call
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
-from minik8s.operatorcheck._injector import Hooks, Injector, Request, WatchKey
-from minik8s.operatorcheck._points import Point
+from minik8s.operatorcheck._injector import Injector, WatchKey
+from minik8s.operatorcheck._points import Numbering, Occurrence
 from minik8s.operatorcheck._process import Operator, Rounds
-from minik8s.operatorcheck._proxy import Forward, Proxy
+from minik8s.operatorcheck._proxy import Proxy
 from minik8s.operatorcheck._recorder import Recorder
 
 #: The label of the operator's own Pod, which is not part of the state.
@@ -79,10 +77,8 @@ class Observer:
     def kind(self, call: Call) -> str:
         """Return the kind that a request is for, or its plural if no such resource is served."""
         if (call.group, call.plural) not in self._kinds:
-            name = f"{call.plural}.{call.group}"
-            if definition := self.recorder.objects.get(
-                Ref("apiextensions.k8s.io", "CustomResourceDefinition", "", name)
-            ):
+            ref = Ref("apiextensions.k8s.io", "CustomResourceDefinition", "", f"{call.plural}.{call.group}")
+            if definition := self.recorder.objects.get(ref):
                 return str(definition.obj["spec"]["names"]["kind"])
         return self._kinds.get((call.group, call.plural), call.plural)
 
@@ -106,45 +102,31 @@ class Observer:
         await self.recorder.close()
 
 
-@dataclass(frozen=True)
-class RunOptions:
-    """``watches`` are those that the operator has open once it has started. It may exit ``max_exits`` times and is then
-    restarted, as in a Pod. ``namespace`` and ``names`` say how actions are named, and ``client`` whose writes count.
-    """
-
-    namespace: str
-    names: Names = field(default_factory=Names)
-    watches: frozenset[WatchKey] = frozenset()
-    max_exits: int = 0
-    client: str = ""
-
-
 class Run:
     """A run with at most one fault. ``start`` begins step 0, and ``stop`` must follow.
 
     ``longest_pause`` is the longest quiet in this step after which work went on. ``idle_requests`` are the requests in
-    the last ``idle_seconds`` of the latest full wait.
+    the last ``idle_seconds`` of the latest full wait. ``watches`` are those that the operator has open once it has
+    started. It may exit ``max_exits`` times and is then restarted, as in a Pod.
     """
 
-    def __init__(self, observer: Observer, operator: Operator, point: Point | None, options: RunOptions) -> None:
-        self._observer = observer
+    def __init__(self, observer: Observer, operator: Operator, numbering: Numbering, max_exits: int = 0) -> None:
+        self.observer = observer
         self._recorder = observer.recorder
         self._operator = operator
-        self._options = options
-        hooks = Hooks(self._note_progress, self._crash)
-        numbering = (options.names, options.namespace)
-        self.injector = Injector(self._recorder, observer.kind, numbering, point, hooks, options.client)
+        self._max_exits = max_exits
+        self.watches: frozenset[WatchKey] = frozenset()
+        self.injector = Injector(self._recorder, observer.kind, numbering, self._note_progress)
         self.exits: list[str] = []
         self.output = ""
         self.exceptions: list[str] = []
         self.longest_pause = 0.0
-        self.idle_requests: list[Request] = []
+        self.idle_requests: list[Occurrence] = []
         self.idle_seconds = 0.0
         #: The quiet seconds since the last request or change, and all seconds since the last change.
         self._quiet = 0.0
         self._unchanged = 0.0
         self._started_at = 0.0
-        self._has_crashed = False
         self._lifecycle = asyncio.Lock()
         self._supervisor: asyncio.Task[None] | None = None
         components = observer.component_pids()
@@ -180,47 +162,38 @@ class Run:
             await self._launch()
 
     async def _launch(self) -> None:
-        self._has_crashed = False
         self.injector.restarted()
-        self.injector.awaited = set(self._options.watches)
+        self.injector.awaited = set(self.watches)
         self._started_at = time.monotonic()
         listener = self._operator.listener()
         port = listener.getsockname()[1]
-        await self._observer.proxy.open(listener, self._handle)
+        await self.observer.proxy.open(listener, self.injector.handle)
         await self._operator.start(port)
         self._note_change()
 
     async def _kill(self) -> str:
         """Kill the operator, and delete its Leases so that its successor need not wait for them to expire."""
         self.injector.is_connected = False
-        self._observer.proxy.disconnect()
+        self.observer.proxy.disconnect()
         ending = await self._operator.stop()
         await self.output_tail()
         for namespace, name in sorted(self.injector.trace.leases):
             with contextlib.suppress(ApiError):
-                await self._observer.client.resource("coordination.k8s.io/v1", "leases").delete(name, namespace)
+                await self.observer.client.resource("coordination.k8s.io/v1", "leases").delete(name, namespace)
         return ending
-
-    async def _handle(self, call: Call, forward: Forward) -> Reply:
-        if self._has_crashed:
-            await asyncio.Future()  # until the supervisor disconnects it
-        return await self.injector.handle(call, forward)
-
-    def _crash(self) -> None:
-        self._has_crashed = True
 
     async def _supervise(self) -> None:
         """Restart the operator after an injected crash or an exit. Raises OperatorFailed when giving up."""
         while True:
             await asyncio.sleep(_TICK)
             async with self._lifecycle:
-                if self._has_crashed:
+                if self.injector.has_crashed:
                     await self._kill()
                     await self._launch()
                 elif self._operator.has_exited():
                     self.exits.append(await self._kill())
-                    if len(self.exits) > self._options.max_exits:
-                        often = f" ({len(self.exits)} times in all)" if self._options.max_exits else ""
+                    if len(self.exits) > self._max_exits:
+                        often = f" ({len(self.exits)} times in all)" if self._max_exits else ""
                         raise self._failure(f"the operator {self.exits[-1]}{often}")
                     await self._launch()
                 elif not self.injector.is_connected and time.monotonic() > self._started_at + _START_TIMEOUT:
@@ -363,7 +336,7 @@ class Run:
 
     def _advance(self, elapsed: float) -> None:
         """Count the elapsed time as quiet, unless something is at work or may be kept from it by the machine's load."""
-        if self._has_crashed or not self.injector.is_connected:
+        if self.injector.has_crashed or not self.injector.is_connected:
             self._quiet = 0.0
             self._unchanged = 0.0
             return

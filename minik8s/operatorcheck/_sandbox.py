@@ -125,8 +125,7 @@ class Sandbox:
 
     def kill(self) -> int | None:
         """Kill the operator's process group, and return the operator's exit code; None if there is no operator."""
-        code: int | None = self._request("kill")[0]
-        return code
+        return self._request("kill")[0]
 
     def close(self) -> None:
         self._channel.close()

@@ -8,17 +8,19 @@ import asyncio
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 
+from minik8s.cluster.progress import Progress
+from minik8s.componentbase.formats.printable import printable
 from minik8s.operatorcheck._audit import Observation
 from minik8s.operatorcheck._baseline import Difference
 from minik8s.operatorcheck._earlier import EarlierReport
 from minik8s.operatorcheck._harm import Severity, Symptom, WrongRun, by_cause, worst_first
 from minik8s.operatorcheck._points import CLASSES, Point, next_chain
-from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._report import Finding, Result, Status
-from minik8s.operatorcheck._testbed import Plan, Pool
+from minik8s.operatorcheck._testbed import Pool
 from minik8s.operatorcheck._trial import Expectation, NotResumable, Outcome, Patience, Trial
 
 #: Runs that only wait for a recovery use no CPU, so this many may go on besides the jobs, with their controls.
@@ -50,40 +52,11 @@ class Limits:
     accepted: frozenset[str] = frozenset()
 
 
-@dataclass
-class Display:
-    """Receives the current activity, each milestone, and warnings."""
-
-    status: Callable[[str], None]
-    done: Callable[[str], None]
-    warn: Callable[[str], None]
-
-
-class _Job:
-    """One of the places for runs that use the CPU. Releasing it twice does no harm."""
-
-    def __init__(self, places: asyncio.Semaphore) -> None:
-        self._places = places
-        self._is_held = False
-
-    async def acquire(self) -> None:
-        await self._places.acquire()
-        self._is_held = True
-
-    def release(self) -> None:
-        if self._is_held:
-            self._is_held = False
-            self._places.release()
-
-
 class Search:
-    """Fills in the points and findings of ``result``. ``permissions`` collects what its runs needed."""
+    """Fills in the points and findings of ``result``."""
 
-    def __init__(
-        self, plan: Plan, limits: Limits, pool: Pool, expectation: Expectation, result: Result, display: Display
-    ) -> None:
-        self.permissions: set[Permission] = set()
-        self._plan = plan
+    def __init__(self, pool: Pool, limits: Limits, expectation: Expectation, result: Result, display: Progress) -> None:
+        self._plan = pool.plan
         self._limits = limits
         self._pool = pool
         self._expectation = expectation
@@ -115,14 +88,20 @@ class Search:
                 await self._until(lambda: bool(self._queue) or not self._under_way)
                 if not self._queue:
                     return
-                job = _Job(self._jobs)
-                await job.acquire()
+                job = ExitStack()
+                await self._occupy(job)
                 if not self._queue:  # the other call has taken the rest
-                    job.release()
+                    job.close()
                     continue
                 self._show_progress()
                 self._under_way += 1
                 tasks.create_task(self._try(self._take_chain(), job))
+
+    async def _occupy(self, job: ExitStack) -> None:
+        """Hold one of the places for runs that use the CPU, until ``job`` is closed."""
+        job.close()
+        await self._jobs.acquire()
+        job.callback(self._jobs.release)
 
     async def _until(self, condition: Callable[[], bool]) -> None:
         while not condition():
@@ -143,7 +122,7 @@ class Search:
 
     def announce(self, finding: Finding) -> None:
         if self._result.severity(finding) == "error":
-            self._display.done(f"found [{finding.category}]: {finding.summary}")
+            self._display.done(f"found [{finding.category}]: {printable(finding.summary)}")
 
     def control(self, step: int, *, linger: bool) -> asyncio.Task[Observation]:
         """Return the one further undisturbed run up to this step, from which the baseline learns. ``linger`` makes it
@@ -153,9 +132,8 @@ class Search:
         async def run() -> Observation:
             timeout = self._limits.timeout if linger else 0.0
             observation = await self._pool.run(
-                lambda bed: Trial(bed, self._plan, self._expectation).observe(step, timeout, linger=linger)
+                lambda bed: Trial(bed, self._expectation).observe(step, timeout, linger=linger)
             )
-            self.permissions |= observation.trace.permissions
             for number, checkpoint in enumerate(observation.checkpoints):
                 self._expectation.baseline.learn(number, checkpoint)
             return observation
@@ -170,7 +148,7 @@ class Search:
         text = f"{result.explored} of {len(result.points)} fault points explored; findings: {len(result.bugs)}"
         text += f", suspects: {counts['suspect']}" if counts["suspect"] else ""
         seconds_left = self._deadline - time.monotonic()
-        self._display.status(
+        self._display.update(
             f"{text}; {seconds_left:.0f} s of the budget left" if 0 < seconds_left < float("inf") else text
         )
 
@@ -182,27 +160,27 @@ class Search:
         self._queue = [point for point in self._queue if point not in chain]
         return chain
 
-    async def _try(self, chain: list[Point], job: _Job) -> None:
+    async def _try(self, chain: list[Point], job: ExitStack) -> None:
         """Run a chain, and give its points their status. A suspect that could not be waited for runs again, alone."""
         try:
             while (suspect := await self._attempt(chain, job)) and await self._await_turn(suspect, job):
-                await job.acquire()
+                await self._occupy(job)
         finally:
-            job.release()
+            job.close()
             for point in chain:
                 self._pending.pop(point, None)
             self._under_way -= 1
             self._show_progress()
             self._notify()
 
-    async def _await_turn(self, suspect: WrongRun, job: _Job) -> bool:
+    async def _await_turn(self, suspect: WrongRun, job: ExitStack) -> bool:
         """Wait until a suspect may be confirmed. Return false if a finding explains it by then."""
         symptom = suspect.symptom
         self._pending.pop(suspect.point, None)
         self._take_note(suspect, "there was no time to confirm it")
         has_turn = partial(self._has_turn, suspect.point, symptom)
         if not has_turn():
-            job.release()
+            job.close()
             self._notify()
             await self._until(lambda: self._resembles_finding(symptom) or has_turn())
         if self._resembles_finding(symptom):
@@ -237,7 +215,7 @@ class Search:
         self._show_progress()
         return point in self._pending
 
-    async def _attempt(self, chain: list[Point], job: _Job) -> WrongRun | None:
+    async def _attempt(self, chain: list[Point], job: ExitStack) -> WrongRun | None:
         """Run a chain, and leave only its suspect in it. Return that if it might heal, but got no time to."""
 
         def patience(point: Point, step: int, differences: list[Difference]) -> float:
@@ -246,7 +224,7 @@ class Search:
             # The run ends after its wait, and the points of its later steps need not wait with it.
             self._requeue([later for later in chain if later.step > step])
             chain[:] = [earlier for earlier in chain if earlier.step <= step]
-            job.release()
+            job.close()
             self.control(step, linger=True)
             return self._limits.timeout
 
@@ -294,16 +272,14 @@ class Search:
     async def _run(self, chain: Sequence[Point], last: int, patience: Patience, *, resume: bool = False) -> Outcome:
         """Run the steps from the first, or with ``resume`` from a saved state if the operator can start in those."""
         try:
-            outcome = await self._pool.run(
-                lambda bed: Trial(bed, self._plan, self._expectation).disturb(chain, last, patience, resume=resume)
+            return await self._pool.run(
+                lambda bed: Trial(bed, self._expectation).disturb(chain, last, patience, resume=resume)
             )
         except NotResumable as error:
             if self._may_resume:
                 self._may_resume = False
                 self._result.notes.append(f"runs replayed the earlier steps, since after a saved state {error}")
             return await self._run(chain, last, patience)
-        self.permissions |= outcome.trace.permissions
-        return outcome
 
     def _wrong_run(self, outcome: Outcome) -> WrongRun | None:
         """Return what is wrong with an outcome by today's baseline, if anything."""

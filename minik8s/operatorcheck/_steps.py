@@ -3,9 +3,8 @@
 import asyncio
 import time
 from base64 import b64encode
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Literal, NamedTuple
 
 from minik8s.apimachinery import meta
@@ -212,26 +211,19 @@ class User:
 
         Calls ``on_refusal`` before each retry, and retries for at least ``patience`` seconds.
         """
-        try:
-            resource = await self._resource(change.target)
-            namespace = (change.target.namespace or self._namespace) if resource.namespaced else ""
-            path = self._client.resource(resource.api_version, resource.plural).path(namespace, change.target.name)
-            await self._retrying(partial(self._send, change, path), on_refusal, max(patience, self._retry_seconds))
-        except ApiError as error:
-            raise StepRefused(f"cannot {change.verb} {change.target}: {error.message}") from None
-        return Ref(resource.group, resource.kind, namespace, change.target.name)
-
-    async def _retrying(
-        self, send: Callable[[], Awaitable[None]], on_refusal: Callable[[], None], seconds: float
-    ) -> None:
         began = time.monotonic()
         while True:
             try:
-                return await send()
+                resource = await self._resource(change.target)
+                namespace = (change.target.namespace or self._namespace) if resource.namespaced else ""
+                path = self._client.resource(resource.api_version, resource.plural).path(namespace, change.target.name)
+                await self._send(change, path)
+                return Ref(resource.group, resource.kind, namespace, change.target.name)
             except ApiError as error:
                 is_unreachable = error.code >= 500 and "webhook" in error.message
-                if time.monotonic() > began + max(seconds, _WEBHOOK_TIMEOUT if is_unreachable else 0.0):
-                    raise
+                seconds = max(patience, self._retry_seconds, _WEBHOOK_TIMEOUT if is_unreachable else 0.0)
+                if time.monotonic() > began + seconds:
+                    raise StepRefused(f"cannot {change.verb} {change.target}: {error.message}") from None
             await asyncio.sleep(0.2)
             on_refusal()
 
@@ -282,8 +274,7 @@ class User:
 
     async def _patch(self, path: str, body: object, content_type: str, **params: str) -> Object:
         params["fieldManager"] = "user"
-        patched: Object = await self._client.json("PATCH", path, params=params, body=body, content_type=content_type)
-        return patched
+        return await self._client.json("PATCH", path, params=params, body=body, content_type=content_type)
 
     async def _resource(self, target: Target) -> ApiResource:
         """Find the target's resource. A kind whose CRD exists is waited for, since it is served a moment later."""

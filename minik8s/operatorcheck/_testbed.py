@@ -18,6 +18,7 @@ from minik8s.operatorcheck._checkpoint import Checkpoint
 from minik8s.operatorcheck._edits import Edit
 from minik8s.operatorcheck._host import Host, PortTaken
 from minik8s.operatorcheck._process import Operator
+from minik8s.operatorcheck._rbac import Permission
 from minik8s.operatorcheck._run import Observer
 from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._steps import Step, StepRefused, Target, User, applying
@@ -65,12 +66,13 @@ class SavedState(NamedTuple):
 
 
 class Testbed:
-    """One cluster and its operator. ``close`` must follow ``start``, even if that fails."""
+    """One cluster and its operator. ``close`` must follow ``start_cluster``, even if that fails."""
 
     __test__ = False  # not for pytest to collect
 
-    def __init__(self, plan: Plan, warn: Callable[[str], None]) -> None:
-        self._plan = plan
+    def __init__(self, plan: Plan, permissions: set[Permission], warn: Callable[[str], None]) -> None:
+        self.permissions = permissions
+        self.plan = plan
         self._warn = warn
         self._saved: dict[int, SavedState] = {}
         self._cleanup = contextlib.AsyncExitStack()
@@ -79,7 +81,7 @@ class Testbed:
 
     async def start_cluster(self) -> None:
         hollow = {"nodes": str(_HOLLOW_NODES), "taint": "false", "probe-delays": "false"}
-        options = UpOptions(nodes=0 if self._plan.command else 1, settings={"hollow": hollow})
+        options = UpOptions(nodes=0 if self.plan.command else 1, settings={"hollow": hollow})
 
         def start() -> None:
             self._cluster = temporary.start(options, Progress(quiet=True))
@@ -89,7 +91,7 @@ class Testbed:
 
     async def set_up(self) -> None:
         """Apply the setup, prepare the operator's surroundings, and remember this state for ``reset``."""
-        plan = self._plan
+        plan = self.plan
         home = self._cluster.home
         folder = self._cluster.kept.folder / "operator"
         folder.mkdir()
@@ -129,7 +131,7 @@ class Testbed:
         self._snapshot = self.observer.recorder.snapshot()
 
     def _serving_certificate(self) -> dict[str, bytes]:
-        services = [f"{ref.name}.{ref.namespace}.svc" for ref in self._plan.setup.webhook_services()]
+        services = [f"{ref.name}.{ref.namespace}.svc" for ref in self.plan.setup.webhook_services()]
         names = ("localhost", "127.0.0.1", *services, *(f"{name}.cluster.local" for name in services))
         proxy = self.observer.proxy
         proxy.pki.ensure(Request("webhook", "webhook", sans=names, server=True))
@@ -174,7 +176,9 @@ class Pool:
     """Lends testbeds, and starts another while all are in use, up to ``size``. ``warn`` shows the user a warning."""
 
     def __init__(self, plan: Plan, size: int, warn: Callable[[str], None]) -> None:
-        self._plan = plan
+        self.plan = plan
+        #: What the runs on all testbeds have needed.
+        self.permissions: set[Permission] = set()
         self._warn = cache(warn)  # each only once
         self._size = 1 if plan.host_network else size
         self._all: list[Testbed] = []
@@ -227,7 +231,7 @@ class Pool:
 
     async def _start(self) -> Testbed:
         """Start one more testbed. Once the first is up, open the pool's other slots."""
-        testbed = Testbed(self._plan, self._warn)
+        testbed = Testbed(self.plan, self.permissions, self._warn)
         self._all.append(testbed)
         async with self._starting:  # ``up`` keeps the ports that it reserves in a global
             await testbed.start_cluster()

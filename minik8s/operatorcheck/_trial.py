@@ -8,25 +8,27 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from minik8s.operatorcheck import CheckError
-from minik8s.operatorcheck._audit import Idle, Observation, stuck_finalizers
+from minik8s.operatorcheck._audit import Observation, stuck_finalizers
 from minik8s.operatorcheck._baseline import Baseline, Difference, Names
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref
 from minik8s.operatorcheck._completion import await_completion
 from minik8s.operatorcheck._harm import is_harmless
 from minik8s.operatorcheck._injector import Trace
-from minik8s.operatorcheck._points import Point
+from minik8s.operatorcheck._points import Numbering, Point
 from minik8s.operatorcheck._rbac import Permission
-from minik8s.operatorcheck._run import BRIEF_QUIET, OperatorFailed, Run, RunOptions
+from minik8s.operatorcheck._run import BRIEF_QUIET, OperatorFailed, Run
 from minik8s.operatorcheck._steps import Change, StepRefused
-from minik8s.operatorcheck._testbed import Plan, SavedState, Testbed
+from minik8s.operatorcheck._testbed import SavedState, Testbed
 
 #: How often the operator may exit in one run, or for each fault. A Pod would be restarted, too.
 _MAX_EXITS = 3
 #: The quiet, in seconds, that lets the operator act on an old view before it catches up.
 _STALE_QUIET = 1.0
+_NO_OBJECT = Ref("", "", "", "")
 
 #: Given a point, a step and how its state is wrong, returns for how many seconds the operator may still put it right.
 Patience = Callable[[Point, int, list[Difference]], float]
+_Fields = set[tuple[str, str]]
 
 
 class NotResumable(Exception):
@@ -43,14 +45,11 @@ class Expectation:
         self.baseline = Baseline([observation.checkpoints for observation in observations])
         self.watches = frozenset.intersection(*(observation.watches for observation in observations))
         self.harmless: dict[tuple[Ref, str], tuple[Point, Difference]] = {}
-        self._learn_habits(observations)
+        self.extend(observations)
 
     def extend(self, observations: list[Observation]) -> None:
         """Add the later steps of runs that have gone further."""
         self.baseline.extend([observation.checkpoints for observation in observations])
-        self._learn_habits(observations)
-
-    def _learn_habits(self, observations: list[Observation]) -> None:
         self.panics = {panic for observation in observations for panic in observation.panics}
         self.rejected = {write for observation in observations for write in observation.trace.rejected}
         self.pauses = [
@@ -104,29 +103,25 @@ def _differences(baseline: Baseline, point: Point | None, step: int, checkpoint:
 def _failure(error: CheckError) -> Difference:
     text = str(error).partition("\n")[0]
     if isinstance(error, StepRefused):
-        return Difference("refused", Ref("", "", "", ""), "a step is refused", text)
-    return Difference.failure("the operator keeps exiting", text)
+        return Difference("refused", _NO_OBJECT, "a step is refused", text)
+    return Difference("failure", _NO_OBJECT, "the operator keeps exiting", text)
 
 
 class Trial:
     """One run on a testbed. Without an ``expectation``, only ``observe`` works.
 
-    A step is not done before the operator has its usual watches open, unless ``awaits_watches`` is false. An
-    undisturbed run adds to ``varying`` the kinds and paths of the fields that stay unexpected for a whole wait, and
-    does not wait for them again.
+    A step is not done before the operator has its usual watches open. An undisturbed run adds to ``varying`` the kinds
+    and paths of the fields that stay unexpected for a whole wait, and does not wait for them again.
     """
 
-    def __init__(
-        self, testbed: Testbed, plan: Plan, expectation: Expectation | None, *, awaits_watches: bool = True
-    ) -> None:
-        self._testbed = testbed
-        self._plan = plan
+    def __init__(self, bed: Testbed, expectation: Expectation | None, *, varying: _Fields | None = None) -> None:
+        self._testbed = bed
+        self._plan = bed.plan
         self._expectation = expectation
         self._point: Point | None = None
         self._names = expectation.baseline.names if expectation else Names()
-        watches = expectation.watches if expectation and awaits_watches else frozenset()
-        options = RunOptions(plan.namespace, self._names, watches, _MAX_EXITS)
-        self._run = Run(testbed.observer, testbed.operator, None, options)
+        self._run = Run(bed.observer, bed.operator, Numbering(self._names, bed.plan.namespace), _MAX_EXITS)
+        self._run.watches = expectation.watches if expectation else frozenset()
         self._injector = self._run.injector
         self.trace = self._injector.trace
         self.rest = self._run.rest
@@ -134,23 +129,18 @@ class Trial:
         self._deleted: set[Ref] = set()
         self._output_before_step = 0
         self._first_step = 0
-        self.varying: set[tuple[str, str]] = set()
+        self._varying = set() if varying is None else varying
 
     @contextlib.asynccontextmanager
-    async def _running(self) -> AsyncIterator[None]:
+    async def running(self) -> AsyncIterator[None]:
         try:
             await self._run.start()
             yield
             self._check_ports()
         finally:
+            if not self._injector.forbidden:  # after a refusal it may try what it does not otherwise need
+                self._testbed.permissions |= self.trace.permissions
             await self._run.stop()
-
-    @contextlib.asynccontextmanager
-    async def started(self) -> AsyncIterator[None]:
-        """Keep the operator running, for steps that are not the plan's."""
-        async with self._running():
-            await self.await_state(0)
-            yield
 
     def new_panics(self) -> list[str]:
         assert self._expectation
@@ -168,33 +158,21 @@ class Trial:
             self._injector.released.set()
 
     def _check_ports(self) -> None:
-        if self._testbed.host:
-            self._testbed.host.check()
+        if self._testbed.host and self._testbed.host.port_taken:
+            raise self._testbed.host.port_taken
 
-    async def take(self, changes: Sequence[Change], *, patience: float = 0.0, must_change: bool = False) -> list[Ref]:
-        """Begin a step with these changes, and return their objects. Raises StepRefused, and with ``must_change`` also
-        if an update is skipped.
-        """
+    async def take(self, changes: Sequence[Change], *, patience: float = 0.0) -> list[Ref]:
+        """Begin a step with these changes, and return their objects. Raises StepRefused."""
         await self._run.output_tail()
         self._output_before_step = len(self._run.output)
-        self._begin_step()
-        refs = [await self._make(change, patience) for change in changes]
-        if must_change and any(change.is_skipped for change in changes):
-            raise StepRefused("the edit is not accepted")
-        return refs
-
-    def _begin_step(self) -> None:
         self._deleted = set()
         self._run.begin_step()
+        return [await self._make(change, patience) for change in changes]
 
     async def _make(self, change: Change, patience: float = 0.0) -> Ref:
         ref = await self._testbed.user.perform(change, self._on_refusal, patience=patience)
         (self._deleted if change.verb == "delete" else self._applied).add(ref)
         return ref
-
-    async def _perform(self, step: int) -> None:
-        if step:
-            await self.take(self._plan.steps[step - 1].changes)
 
     async def await_state(self, step: int, seconds: float = 0.0) -> Checkpoint:
         """Wait until the state is the expected one, or else nothing has happened for the usual quiet or ``seconds``."""
@@ -210,7 +188,7 @@ class Trial:
     def _is_expected(self, step: int, checkpoint: Checkpoint) -> bool:
         assert self._expectation
         differences = self._all_differences(step, checkpoint)
-        differences = [each for each in differences if (each.kind, each.path) not in self.varying]
+        differences = [each for each in differences if (each.kind, each.path) not in self._varying]
         known = self._expectation.harmless
         return is_harmless(differences) and all((each.ref, each.path) in known for each in differences)
 
@@ -221,9 +199,8 @@ class Trial:
 
     def _all_differences(self, step: int, checkpoint: Checkpoint) -> list[Difference]:
         assert self._expectation
-        return _differences(
-            self._expectation.baseline, self._point if self._injector.has_injected else None, step, checkpoint
-        )
+        point = self._point if self._injector.has_injected else None
+        return _differences(self._expectation.baseline, point, step, checkpoint)
 
     # -- without a fault --
 
@@ -243,27 +220,24 @@ class Trial:
         Unfinished unless that finding is ``accepted``.
         """
         observation = Observation(self.trace, names=self._names)
-        async with self._running():
+        async with self.running():
             for step in range(last + 1):
                 is_derived = step > 0 and self._plan.steps[step - 1].is_derived
                 if is_derived and time.monotonic() > until:
                     observation.failure = "they would leave no time for the faults; raise --budget"
                     break
                 try:
-                    await self._perform(step)
+                    if step:
+                        await self.take(self._plan.steps[step - 1].changes)
                     checkpoint = await self.await_state(step)
                     if self._expectation is None:
-                        observation.idle.append(Idle(self._run.idle_requests, self._run.idle_seconds))
+                        observation.add_idle(step, self._run.idle_requests, self._run.idle_seconds)
                     else:
-                        self._note_varying(step, checkpoint)
+                        differences = self._all_differences(step, checkpoint)
+                        self._varying |= {(each.kind, each.path) for each in differences if each.category == "field"}
                     if self._expectation is None and step == 1:
                         observation.troubles = await await_completion(
-                            self._run,
-                            self._testbed.observer.client,
-                            self._applied,
-                            self._plan.settle,
-                            timeout,
-                            accepted,
+                            self._run, self._applied, self._plan.settle, timeout, accepted
                         )
                         checkpoint = self._run.checkpoint()
                     if linger and step == last:
@@ -293,10 +267,6 @@ class Trial:
         observation.output = await self._run.output_tail()
         return observation
 
-    def _note_varying(self, step: int, checkpoint: Checkpoint) -> None:
-        differences = self._all_differences(step, checkpoint)
-        self.varying |= {(each.kind, each.path) for each in differences if each.category == "field"}
-
     def _is_stuck(self, checkpoint: Checkpoint) -> bool:
         return not self._deleted.isdisjoint(stuck_finalizers(checkpoint))
 
@@ -312,17 +282,17 @@ class Trial:
         """
         assert self._expectation
         self._injector.forbidden = forbidden
-        differences: list[Difference] = []
-        async with self._running():
+        self._run.watches = frozenset()
+        async with self.running():
             try:
                 await self.await_state(0)
                 for step in range(1, self._expectation.baseline.steps):
                     await self.take(self._plan.steps[step - 1].changes, patience=timeout)
                     if differences := self._differences(step, await self.await_state(step, timeout)):
-                        break
+                        return differences
             except (StepRefused, OperatorFailed) as error:
-                differences = [_failure(error)]
-        return differences
+                return [_failure(error)]
+        return []
 
     # -- with faults --
 
@@ -335,7 +305,7 @@ class Trial:
         outcome = Outcome(self.trace)
         saved = await self._testbed.restore_before(points[0].step) if resume else None
         self._arm(points[0])
-        async with self._running():
+        async with self.running():
             if saved:
                 await self._resume(saved)
             try:
@@ -343,9 +313,8 @@ class Trial:
             except (StepRefused, OperatorFailed) as error:
                 outcome.failures.append(_failure(error))
         self._note_injection(outcome)
-        outcome.failures += [
-            Difference.failure(panic, f"the operator panicked: {panic}") for panic in self.new_panics()
-        ]
+        for panic in self.new_panics():
+            outcome.failures.append(Difference("failure", _NO_OBJECT, panic, f"the operator panicked: {panic}"))
         outcome.output = await self._run.output_tail()
         return outcome
 
@@ -421,9 +390,8 @@ class Trial:
 
     async def _take_patiently(self, outcome: Outcome, patience: Patience) -> None:
         """Take a step. After a fault, a refusal gets as much time to end as a wrong state does."""
-        changes = self._plan.steps[outcome.step - 1].changes
-        self._begin_step()
-        for change in changes:
+        await self.take([])
+        for change in self._plan.steps[outcome.step - 1].changes:
             try:
                 await self._make(change)
             except StepRefused as error:

@@ -28,7 +28,7 @@ from minik8s.operatorcheck import CheckError, _report
 from minik8s.operatorcheck._earlier import read_accepted, read_report
 from minik8s.operatorcheck._explorer import Explorer
 from minik8s.operatorcheck._points import Point
-from minik8s.operatorcheck._search import Display, Limits
+from minik8s.operatorcheck._search import Limits
 from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._stepfile import ManifestReader, read_objects, read_steps
 from minik8s.operatorcheck._steps import Step, creating, default_steps, single_edits
@@ -90,8 +90,7 @@ def run(options: Options, read_manifests: ManifestReader) -> int:
     progress = Progress(sys.stderr)
     for note in _notes(plan, limits, options):
         progress.note(printable(note))
-    display = Display(progress.update, lambda text: progress.done(printable(text)), progress.note)
-    explorer = Explorer(plan, limits, display)
+    explorer = Explorer(plan, limits, progress)
     try:
         uvloop.run(_explore(explorer, progress))
     except ERRORS:
@@ -236,10 +235,7 @@ def _repeat_command(options: Options, only: str) -> str:
         f"--{flag}={getattr(options, flag)}" for flag in ("steps", "deployment", "namespace") if flag in options.given
     ]
     words += [f"--{flag}={getattr(options, flag):g}s" for flag in ("settle", "timeout") if flag in options.given]
-    if options.host_network:
-        words.append("--host-network")
-    if options.in_cluster:
-        words.append("--in-cluster")
+    words += [f"--{flag.replace('_', '-')}" for flag in ("host_network", "in_cluster") if getattr(options, flag)]
     words.append(f"--only={only}")
     if options.words:
         words += ["--", *options.words]

@@ -21,9 +21,9 @@ from minik8s.cluster.state.home import Home, write
 from minik8s.kubeclient import Client
 from minik8s.operatorcheck._baseline import Baseline, Names
 from minik8s.operatorcheck._checkpoint import Checkpoint
-from minik8s.operatorcheck._points import Action, Occurrence, Point, common_actions
+from minik8s.operatorcheck._points import Action, Numbering, Occurrence, Point, common_actions
 from minik8s.operatorcheck._process import OperatorProcess
-from minik8s.operatorcheck._run import Observer, OperatorFailed, Run, RunOptions
+from minik8s.operatorcheck._run import Observer, OperatorFailed, Run
 from minik8s.operatorcheck._sandbox import Sandbox
 
 #: Undisturbed runs before the first crash, and further ones before a difference is reported.
@@ -178,9 +178,7 @@ class Explorer:
         """Run the scenario once, with a crash at ``point`` if there is one, and then restore the cluster."""
         self.clear()
         self.run(self._observer.calm())
-        names = self._baseline.names if self._baseline else Names()
-        options = RunOptions(self.cluster.namespace, names, client=self.client)
-        run: Run = self.run(self._new_run(point, options))
+        run: Run = self.run(self._new_run(point))
         attempt = _Attempt(run.injector.trace.steps[0].writes)
         try:
             self.run(run.start())
@@ -197,9 +195,13 @@ class Explorer:
         attempt.was_killed = run.injector.has_injected
         return attempt
 
-    async def _new_run(self, point: Point | None, options: RunOptions) -> Run:
+    async def _new_run(self, point: Point | None) -> Run:
         """Create a run on the loop's thread, where the recorder changes."""
-        return Run(self._observer, self._operator, point, options)
+        names = self._baseline.names if self._baseline else Names()
+        run = Run(self._observer, self._operator, Numbering(names, self.cluster.namespace))
+        run.injector.client = self.client
+        run.injector.arm(point)
+        return run
 
     def _observe(self, run: Run, attempt: _Attempt, quiet: float) -> None:
         attempt.checkpoint = self.run(run.rest(quiet))

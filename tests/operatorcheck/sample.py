@@ -12,11 +12,13 @@ import contextlib
 import os
 import sys
 from collections import Counter
+from types import SimpleNamespace
+from unittest import mock
 
 from minik8s.cli.local._operator import _read_manifests
 from minik8s.operatorcheck._explorer import Explorer
 from minik8s.operatorcheck._points import CLASSES, schedule
-from minik8s.operatorcheck._search import Display, Limits
+from minik8s.operatorcheck._search import Limits
 from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._stepfile import read_objects
 from minik8s.operatorcheck._steps import default_steps
@@ -42,13 +44,6 @@ SETUP = str(PROJECT / "deploy")
 SAMPLE = str(PROJECT / "samples")
 
 
-class Chosen(Explorer):
-    """Explores the points that ``choose`` picks from all."""
-
-    def _schedule(self, points):
-        return self.choose(points)
-
-
 async def explore(bug, choose, jobs):
     def done(text):
         print(" ", text, flush=True)
@@ -62,10 +57,11 @@ async def explore(bug, choose, jobs):
         COMMAND,
         settle=2,
     )
-    explorer = Chosen(plan, Limits(jobs, budget=86_400, timeout=5 if bug else 70), Display(len, done, print))
-    explorer.choose = choose
+    progress = SimpleNamespace(update=len, done=done, note=print)
+    explorer = Explorer(plan, Limits(jobs, budget=86_400, timeout=5 if bug else 70), progress)
+    choosing = mock.patch("minik8s.operatorcheck._explorer.schedule", lambda points, _: choose(points))
     task = asyncio.create_task(explorer.run())
-    with contextlib.suppress(asyncio.CancelledError):
+    with choosing, contextlib.suppress(asyncio.CancelledError):
         await task
     return explorer.result
 

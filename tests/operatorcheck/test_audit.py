@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.operatorcheck._audit import Idle, Observation, lasting_findings, never_healthy, request_findings
+from minik8s.operatorcheck._audit import Observation, lasting_findings, never_healthy, request_findings
 from minik8s.operatorcheck._checkpoint import Ref
-from minik8s.operatorcheck._injector import Request, Trace
+from minik8s.operatorcheck._injector import Trace
 from minik8s.operatorcheck._points import Occurrence
 from tests.operatorcheck.test_baseline import obj, state
 
@@ -37,8 +37,10 @@ def test_a_leftover_is_a_bug_unless_it_holds_data_or_may_belong_to_a_remaining_s
     ],
 )
 def test_requests_while_idle_are_a_hot_loop_by_their_rate_in_every_run(verb, counts, categories):
-    request = Request(Occurrence(verb, WIDGET), is_write=verb == "update")
-    runs = [Observation(Trace(), idle=[Idle([request] * count, 2.5)]) for count in counts]
+    request = Occurrence(verb, WIDGET, is_write=verb == "update")
+    runs = [Observation(Trace()) for _ in counts]
+    for run, count in zip(runs, counts, strict=True):
+        run.add_idle(0, [request] * count, 2.5)
     assert [finding.category for finding in request_findings(runs, ["its start"])] == categories
 
 

@@ -21,7 +21,7 @@ from tests.operatorcheck.test_transitions import IMAGE, A, from_a, judged, workl
 def test_an_ignored_change_explains_only_a_run_that_had_made_it(sample, path, wrong_after_step, is_explained):
     update = Change("update", Target("Widget", sample), edit=IMAGE._replace(path=path))
     plan = SimpleNamespace(steps=[Step("create", []), Step("update", [update])], settle=1)
-    search = EditSearch(plan, None, SimpleNamespace(quiet=max), {}, timeout=1)
+    search = EditSearch(SimpleNamespace(plan=plan), SimpleNamespace(quiet=max), {}, timeout=1)
     search._lags.append(judged([workload("b"), *A[1:]], A))
     run = SimpleNamespace(step=wrong_after_step, differences=from_a(workload("b"), *A[1:], value="a"))
     assert search.explains(run) == is_explained

@@ -53,7 +53,7 @@ def test_only_a_custom_resources_annotations_and_a_status_text_are_cosmetic():
         (of_object("extra", "a-postgres16"), "extra:ConfigMap:NAME-postgres16"),
         (of_object("extra", "token-*"), "extra:ConfigMap:token-*"),
         (field("status.conditions[type=Ready].status"), "field:Widget:NAME:status.conditions"),
-        (Difference.failure("index out of range [3]", ""), "failure:index out of range [N]"),
+        (Difference("failure", Ref("", "", "", ""), "index out of range [3]", ""), "failure:index out of range [N]"),
     ],
 )
 def test_an_identity_has_no_values_numbers_or_names_of_samples(difference, expected):

@@ -2,16 +2,17 @@
 
 import asyncio
 
+from minik8s.cluster.progress import Progress
 from minik8s.operatorcheck._audit import Observation
 from minik8s.operatorcheck._baseline import Difference
 from minik8s.operatorcheck._checkpoint import Ref
 from minik8s.operatorcheck._injector import Trace
 from minik8s.operatorcheck._points import Action, Point
 from minik8s.operatorcheck._report import Result
-from minik8s.operatorcheck._search import Display, Limits, Search
+from minik8s.operatorcheck._search import Limits, Search
 from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._steps import default_steps
-from minik8s.operatorcheck._testbed import Plan
+from minik8s.operatorcheck._testbed import Plan, Pool
 from minik8s.operatorcheck._trial import Expectation, Outcome
 from tests.operatorcheck.test_baseline import obj, state
 
@@ -29,7 +30,7 @@ class PlayedSearch(Search):
         plan = Plan(Setup([], "ns"), default_steps([obj("ConfigMap", "a")]))
         expectation = Expectation([Observation(Trace(), checkpoints=[state()] * 5)])
         self.result = Result(0)
-        super().__init__(plan, Limits(1, 300, 70), None, expectation, self.result, Display(len, len, len))
+        super().__init__(Pool(plan, 1, print), Limits(1, 300, 70), expectation, self.result, Progress(quiet=True))
         self.harmful = harmful
         self.may_end = may_end
         self.missed = list(missed)
@@ -76,6 +77,14 @@ def test_a_crash_is_confirmed_while_a_failed_write_with_the_same_harm_still_wait
 def test_a_point_that_a_race_hides_is_tried_three_times():
     result = explored([CRASH, LATER], [], None, missed=[CRASH] * 2 + [LATER] * 3)
     assert result.points == {CRASH: "passed", LATER: "not reached"}
+
+
+async def test_a_suspect_that_runs_again_at_once_does_not_wait_for_its_own_job():
+    search = PlayedSearch([CRASH], None)
+    turns = iter([False])
+    search._take_turn = lambda *_: next(turns, True)
+    await asyncio.wait_for(search.explore([CRASH], float("inf")), 30)
+    assert search.result.points == {CRASH: "failed"}
 
 
 async def test_points_may_be_added_while_others_are_explored():

@@ -28,12 +28,12 @@ class Runs:
         self.pool = Pool(self.plan, 1, self.warnings.append)
 
     async def learn(self):
-        runs = [await self.pool.run(lambda bed: Trial(bed, self.plan, None).observe(3, 30)) for _ in range(2)]
+        runs = [await self.pool.run(lambda bed: Trial(bed, None).observe(3, 30)) for _ in range(2)]
         self.expectation = Expectation(runs)
 
     async def disturb(self, *, resume):
         return await self.pool.run(
-            lambda bed: Trial(bed, self.plan, self.expectation).disturb([DELETION], 3, lambda *_: 30, resume=resume)
+            lambda bed: Trial(bed, self.expectation).disturb([DELETION], 3, lambda *_: 30, resume=resume)
         )
 
 
@@ -100,7 +100,7 @@ async def test_an_operator_that_changes_a_saved_state_is_not_judged_from_there(r
 async def test_what_a_removed_boolean_leaves_is_a_bug_only_if_false_leaves_it_too(runs, is_warning):
     await runs.learn()
     is_healthy = {Ref("example.com", "Widget", "default", "a"): True}
-    search = EditSearch(runs.plan, runs.pool, runs.expectation, is_healthy, timeout=0.4)
+    search = EditSearch(runs.pool, runs.expectation, is_healthy, timeout=0.4)
     announced = []
     await search.explore(announced.append)
     assert announced == list(search.findings())
