@@ -1,7 +1,11 @@
 """URLs on Compose, where Ingresses, Gateways, load balancers and NodePorts all share 127.0.0.1."""
 
+import asyncio
+
 import pytest
 
+from minik8s.diagnosis import Url
+from minik8s.diagnosis._facts import requests
 from tests.diagnosis.memory import app, ask, gateway, http_route, ingress, pod, service
 
 
@@ -42,3 +46,17 @@ def test_a_url_without_the_ingress_port_is_told_that_port():
 def test_the_request_to_a_gateway_goes_to_the_address_that_a_client_would_use():
     diagnosis = ask("http://shop.test/", http_route(), gateway(), app(), resolves=["127.0.0.1"], send=True)
     assert diagnosis.hops[-1].message == "127.0.0.1 answers GET / with 200"
+
+
+async def test_the_request_names_the_host_and_returns_the_status():
+    heads = []
+
+    async def serve(reader, writer):
+        heads.append(await reader.readuntil(b"\r\n\r\n"))
+        writer.write(b"HTTP/1.1 502 Bad Gateway\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        url = Url.parse(f"http://shop.test:{server.sockets[0].getsockname()[1]}/cart")
+        assert await requests._get(url, "127.0.0.1") == 502
+    assert heads[0].startswith(b"GET /cart HTTP/1.1\r\nHost: shop.test\r\n")
