@@ -32,6 +32,12 @@ POINTS = {
 }
 
 
+#: The first of the default steps. A step file also spares a check the edits, and their clusters.
+UPDATE = {"patch": "wg/a", "with": {"spec": {"replicas": 2}}}
+DELETE = {"delete": "wg/a"}
+CREATE = {"apply": "sample.yaml"}
+
+
 def widget(**spec):
     return {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a"}, "spec": spec}
 
@@ -79,6 +85,10 @@ class Check:
     def write(self, name, *documents):
         (self.folder / name).write_text("\n---\n".join(map(json.dumps, documents)))
 
+    def steps(self, *steps):
+        self.write("steps.yaml", {"steps": steps})
+        return "--steps=steps.yaml"
+
     def start(self, *arguments):
         command = [sys.executable, "-P", "-m", "minik8s", "operator", "check", f"--setup={HERE / 'widgets.yaml'}"]
         command += ["--apply=sample.yaml", "--settle=0.4s", "--json=out.json", "--junit=out.xml", *arguments]
@@ -104,7 +114,8 @@ def check(tmp_path):
 
 def test_a_bug_of_each_class_is_found_and_reported_in_three_forms(check):
     only = [f"--only={point}" for point in POINTS.values()]
-    report = check.run("--timeout=0.4s", *only, "--", *OPERATOR, *POINTS, code=1)
+    steps = check.steps(UPDATE, DELETE, CREATE)
+    report = check.run(steps, "--jobs=2", "--timeout=0.4s", *only, "--", *OPERATOR, *POINTS, code=1)
     found = {finding["point"]: finding["details"] for finding in report["findings"]}
     assert found == {
         POINTS["not-crash-safe"]: ['ConfigMap default/a: data.initialized is absent instead of "yes"'],
@@ -126,8 +137,8 @@ def test_a_deployment_is_crashed_in_its_pod(check):
     objects[0]["spec"]["template"]["spec"]["containers"][0]["args"] = ["not-crash-safe"]
     check.write("deployment.yaml", *objects)
     check.write("sample.yaml", widget())
-    check.write("steps.yaml", {"steps": [{"patch": "wg/a", "with": {"spec": {"replicas": 2}}}]})
-    flags = ["--setup=deployment.yaml", "--steps=steps.yaml", "--timeout=1s", f"--only={POINTS['not-crash-safe']}"]
+    steps = check.steps(UPDATE)
+    flags = ["--setup=deployment.yaml", steps, "--timeout=1s", f"--only={POINTS['not-crash-safe']}"]
     [finding] = check.run(*flags, code=1)["findings"]
     assert "data.initialized is absent" in finding["summary"]
 
@@ -160,15 +171,19 @@ def test_a_command_gets_its_deployments_arguments_and_its_webhook_may_lag_behind
     manager = check.folder / "manager"
     manager.write_text(f'#!/bin/sh\ntest "$1" = in-cluster && exec {shlex.join(OPERATOR)} "$1" without-finalizer')
     manager.chmod(0o755)
-    check.write("steps.yaml", {"steps": [{"delete": "widgets.v1.example.com/a"}, {"apply": "sample.yaml"}]})
-    flags = ["--setup=deployment.yaml", "--steps=steps.yaml", "--only=unseen-until-next:2:DELETED:Widget:a:1"]
+    steps = check.steps({"delete": "widgets.v1.example.com/a"}, CREATE)
+    flags = ["--setup=deployment.yaml", steps, "--only=unseen-until-next:2:DELETED:Widget:a:1"]
     [point] = check.run(*flags, "--in-cluster", "--", "./manager", code=0)["points"]
     assert point["status"] == "passed"
 
 
 def test_a_clean_up_that_survives_an_expired_watch_may_not_survive_a_restart(check):
     points = [f"{fault}:3:DELETED:Widget:a:1" for fault in ("unseen", "unseen-until-restart")]
-    flags = ["--timeout=0.4s", *(f"--only={point}" for point in points)]
+    flags = [
+        check.steps(UPDATE, DELETE, CREATE),
+        "--timeout=0.4s",
+        *(f"--only={point}" for point in points),
+    ]
     report = check.run(*flags, "--", *OPERATOR, "needs-its-cache", "without-finalizer", code=1)
     assert [point["status"] for point in report["points"]] == ["passed", "failed"]
     assert report["findings"][0]["summary"] == "ConfigMap widgets-system/a should not exist"
@@ -183,16 +198,16 @@ def test_an_ignored_change_fails_the_check_and_a_refusal_that_the_operator_expec
 
 
 def test_a_continued_check_explores_the_rest_and_passes_with_an_accepted_finding(check):
-    check.write("steps.yaml", {"steps": [{"patch": "wg/a", "with": {"spec": {"replicas": 2}}}]})
+    steps = check.steps(UPDATE)
     (check.folder / "accepted").write_text("field:ConfigMap:NAME:data.initialized")
     left = [POINTS["not-crash-safe"], "crash:2:patch:ConfigMap:a:1", "lost-reply:1:create:Secret:a:1"]
-    flags = ["--steps=steps.yaml", "--timeout=0.4s", "--budget=1h", "--accept=accepted", "--resume=out.json"]
+    flags = [steps, "--timeout=0.4s", "--budget=1h", "--accept=accepted", "--resume=out.json"]
     writes = ["1:create:ConfigMap:a", "1:create:ConfigMap:token-*", "1:create:ConfigMap:widgets-system/a"]
     writes += ["1:patch:ConfigMap:a", "1:patch:Widget:a", "1:patch:Widget/status:a", "2:patch:Widget/status:a"]
     passed = {f"{fault}:{write}:1" for fault in ("crash", "lost-reply", "error-500") for write in writes} - {*left}
     points = [{"id": point, "status": "passed" if point in passed else "not run"} for point in [*passed, *left]]
     check.write("out.json", {"steps": ["1. create: widget/a", "2. patch: wg/a"], "points": points})
-    report = check.run(*flags, "--", *OPERATOR, "not-crash-safe", code=0)
+    report = check.run(*flags, "--jobs=2", "--", *OPERATOR, "not-crash-safe", code=0)
     assert [finding["point"] for finding in report["findings"] if finding["severity"] == "accepted"] == left[:1]
     statuses = {point["id"]: point["status"] for point in report["points"]}
     assert [statuses[point] for point in left] == ["failed", "passed", "passed"]
@@ -214,8 +229,8 @@ def test_an_operator_that_waits_for_its_pod_is_not_judged(check):
 
 
 def test_a_patch_that_changes_nothing_is_an_error(check):
-    check.write("steps.yaml", {"steps": [{"patch": "wg/a", "with": {"spec": {"replicas": 1}}}]})
-    check.run("--steps=steps.yaml", "--", *OPERATOR, code=2)
+    steps = check.steps({"patch": "wg/a", "with": {"spec": {"replicas": 1}}})
+    check.run(steps, "--only=undisturbed", "--", *OPERATOR, code=2)
     assert "the patch of wg/a changes nothing" in check.output
 
 
@@ -231,8 +246,8 @@ def test_a_run_is_repeated_if_a_webhook_chooses_a_port_that_is_in_use(check, tak
     ports = check.folder / "ports"
     ports.write_text(f"{taken_port} " * starts)
     check.variables["WEBHOOK_PORTS"] = str(ports)
-    check.write("steps.yaml", {"steps": [{"patch": "wg/a", "with": {"spec": {"replicas": 2}}}]})
-    check.run("--steps=steps.yaml", "--only=crash:1:create:ConfigMap:a:1", "--", *OPERATOR, code=code)
+    steps = check.steps(UPDATE)
+    check.run(steps, "--only=crash:1:create:ConfigMap:a:1", "--", *OPERATOR, code=code)
     assert (f"needs port {taken_port} of this machine" in check.output) == bool(code)
     assert len(ports.read_text().split()) < starts
 
@@ -241,7 +256,7 @@ def test_a_stuck_finalizer_a_hot_loop_and_a_missing_rule_are_found(check):
     rules = [{"apiGroups": ["example.com", ""], "resources": ["widgets", "configmaps", "secrets"], "verbs": ["*"]}]
     role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "widgets"}}
     check.write("role.yaml", {**role, "rules": rules})
-    flags = ["--setup=role.yaml", "--timeout=0.4s", "--only=undisturbed"]
+    flags = ["--setup=role.yaml", check.steps(DELETE, CREATE), "--timeout=0.4s", "--only=undisturbed"]
     report = check.run(*flags, "--", *OPERATOR, "stuck", "hot-loop", code=1)
     found = {finding["category"]: finding["details"] for finding in report["findings"]}
     assert found["stuck-finalizer"] == ["Widget default/a waits for example.com/secret"]
@@ -256,7 +271,7 @@ def test_a_stuck_finalizer_a_hot_loop_and_a_missing_rule_are_found(check):
 def test_nothing_outlives_a_killed_check(check):
     pid = check.folder / "pid"
     pid.touch()
-    with check.start("--", "sh", "-c", f"echo $$ >> {pid}; exec sleep 600") as process:
+    with check.start("--only=undisturbed", "--", "sh", "-c", f"echo $$ >> {pid}; exec sleep 600") as process:
         eventually(pid.read_text, "the operator to start", 300)
         process.kill()
     operators = pid.read_text().split()

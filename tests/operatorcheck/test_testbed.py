@@ -1,6 +1,7 @@
 """Runs on one cluster: its reset, the saved states from which they start, and an edit."""
 
 import pytest
+import pytest_asyncio
 import yaml
 
 from minik8s.operatorcheck._checkpoint import Ref
@@ -14,21 +15,25 @@ from minik8s.operatorcheck._trial import Expectation, NotResumable, Trial
 from tests.operatorcheck.test_command import HERE, OPERATOR, widget
 from tests.waiting import eventually_async
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.asyncio(loop_scope="module")]
 
 DELETION = Point.parse("error-500:3:delete:Secret:a:1")
 EXTRA = (Target.from_object(widget()), Edit("switch", ("spec", "extra"), None, True))
 
 
 class Runs:
-    def __init__(self, habits):
+    def __init__(self):
         setup = Setup(list(yaml.safe_load_all((HERE / "widgets.yaml").read_text())), "default")
-        self.plan = Plan(setup, default_steps([widget(replicas=1)]), [*OPERATOR, *habits], settle=0.4, edits=[EXTRA])
+        self.plan = Plan(setup, default_steps([widget(replicas=1)]), [*OPERATOR], settle=0.4, edits=[EXTRA])
         self.warnings = []
         self.pool = Pool(self.plan, 1, self.warnings.append)
 
-    async def learn(self):
-        runs = [await self.pool.run(lambda bed: Trial(bed, None).observe(3, 30)) for _ in range(2)]
+    async def learn(self, *habits, last=3):
+        """Give the operator these habits, and forget the states that another one has left."""
+        self.plan.command[:] = [*OPERATOR, *habits]
+        async with self.pool.testbed() as bed:
+            bed._saved.clear()
+        runs = [await self.pool.run(lambda bed: Trial(bed, None).observe(last, 30)) for _ in range(2)]
         self.expectation = Expectation(runs)
 
     async def disturb(self, *, resume):
@@ -37,15 +42,17 @@ class Runs:
         )
 
 
-@pytest.fixture
-async def runs(request, tmp_path, monkeypatch):
-    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
-    made = Runs(getattr(request, "param", []))
-    yield made
-    await made.pool.close()
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def runs(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("MK8S_HOME", str(tmp_path_factory.mktemp("home")))
+        shared = Runs()
+        yield shared
+        await shared.pool.close()
 
 
 async def test_a_reset_leaves_what_the_api_server_creates_after_its_start(runs):
+    runs.warnings.clear()
     async with runs.pool.testbed() as bed:
         services = bed.observer.client.resource("apiregistration.k8s.io/v1", "apiservices")
         schemas = bed.observer.client.resource("flowcontrol.apiserver.k8s.io/v1", "flowschemas")
@@ -89,16 +96,15 @@ async def test_a_run_starts_in_the_saved_state_before_its_fault_and_ends_as_a_re
         assert outcome.differences(runs.expectation.baseline) == []
 
 
-@pytest.mark.parametrize("runs", [["rotates-at-start"]], indirect=True)
 async def test_an_operator_that_changes_a_saved_state_is_not_judged_from_there(runs):
-    await runs.learn()
+    await runs.learn("rotates-at-start")
     with pytest.raises(NotResumable, match="Secret default/a"):
         await runs.disturb(resume=True)
 
 
-@pytest.mark.parametrize(("runs", "is_warning"), [([], True), (["never-switches-off"], False)], indirect=["runs"])
-async def test_what_a_removed_boolean_leaves_is_a_bug_only_if_false_leaves_it_too(runs, is_warning):
-    await runs.learn()
+@pytest.mark.parametrize(("habits", "is_warning"), [([], True), (["never-switches-off"], False)])
+async def test_what_a_removed_boolean_leaves_is_a_bug_only_if_false_leaves_it_too(runs, habits, is_warning):
+    await runs.learn(*habits, last=1)
     is_healthy = {Ref("example.com", "Widget", "default", "a"): True}
     search = EditSearch(runs.pool, runs.expectation, is_healthy, timeout=0.4)
     announced = []
