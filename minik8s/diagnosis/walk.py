@@ -104,7 +104,7 @@ async def trace_request(
             graph.roots.append(sent)
             answer = await _answer(facts, graph)
         else:
-            why = "the request does not get as far as a pod" if send else "--request sends one GET"
+            why = "the request does not get as far as a pod from here" if send else "--request sends one GET"
             answer["unchecked"] += (f"the application's answer: {why}",)
     has_failed = any(hop.state == "failed" for hop in answer["hops"])
     has_failed |= any(finding.rule == "connection_fails" for finding in answer["findings"])
@@ -124,8 +124,10 @@ def diagnose_components(states: Mapping[str, str], *names: str) -> Diagnosis:
 def _get(graph: Graph, stand_in: Object, url: Url) -> Answer | None:
     """Return the vertex for a GET to the address of a request's route, or else to the first pod that it reaches."""
     root = graph.roots[0]
-    if isinstance(root, Request) and root.route and root.addresses:
+    if isinstance(root, Request) and root.route and root.addresses and not root.is_in_admin:
         return Answer.at(root.facts, stand_in, url, root.destination or root.addresses[0], root.route)
+    if isinstance(root, Request) and root.route and root.route.rewritten:
+        return None  # a pod would get another path
     flows = [each for each in graph.on_path(root, set()) if isinstance(each, Flow)]
     for listener in (listener for flow in flows for listener in flow.listeners):
         return Answer.at(root.facts, stand_in, url._replace(port=listener.port), listener.ref, None)

@@ -48,6 +48,15 @@ def test_the_request_to_a_gateway_goes_to_the_address_that_a_client_would_use():
     assert diagnosis.hops[-1].message == "127.0.0.1 answers GET / with 200"
 
 
+@pytest.mark.parametrize("url", ["http://127.0.0.1:30001/", "http://shop.test:18080/", "http://shop.localhost/"])
+def test_the_admin_container_does_not_take_its_network_for_the_machines(url, monkeypatch):
+    monkeypatch.setenv("MK8S_CLONE", "/clone")
+    diagnosis = ask(url, published("shop.test"), connection_error="refused", resolves=[], send=True)
+    assert diagnosis.healthy, diagnosis.text()
+    assert diagnosis.hops[-1].message.startswith("pod/")
+    assert any(gap.startswith("whether") for gap in diagnosis.unchecked)
+
+
 async def test_the_request_names_the_host_and_returns_the_status():
     heads = []
 

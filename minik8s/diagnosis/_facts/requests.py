@@ -1,6 +1,7 @@
 """The facts about one request, given as a URL: what its host is, which way it takes, and what the answer is."""
 
 import asyncio
+import os
 import re
 import socket
 import ssl
@@ -107,8 +108,11 @@ class Request(Vertex):
         self.home = home
         self.client = client
         self.host = url.host.rstrip(".")
+        self.ip = "127.0.0.1" if self.host == "localhost" else self.host
         self.path = unquote(url.path.partition("?")[0])
         self.is_address = names.is_ip(url.host) or url.host == "localhost"
+        #: Compose's admin container has neither the loopback nor the resolver of the user's machine.
+        self.is_in_admin = "MK8S_CLONE" in os.environ
 
     @cached_property
     def known(self) -> list[Route]:
@@ -157,7 +161,7 @@ class Request(Vertex):
                 return routes
             # All that is published on loopback shares it. Another port that answers may be mapped to the ingress.
             on_port = [route for route in self.known if self.url.port in self._loopback_ports(route.owner)]
-            return on_port or (routes if routes and not self._dial(self.ip) else [])
+            return on_port or (routes if routes and not (self.is_in_admin or self._dial(self.ip)) else [])
         routes = [route for route in self.known if route.has_host(self.host)]
         return routes if any(route.host for route in routes) or not self.similar_host else []
 
@@ -192,12 +196,7 @@ class Request(Vertex):
             return None
         if names.is_local(self.host):
             return ["127.0.0.1"]
-        return self.facts.read(("lookup", self.host), lambda _: _resolve(self.host), [])
-
-    @property
-    def ip(self) -> str:
-        """The address in its URL."""
-        return "127.0.0.1" if self.host == "localhost" else self.host
+        return None if self.is_in_admin else self.facts.read(("lookup", self.host), lambda _: _resolve(self.host), [])
 
     @cached_property
     def node(self) -> Object | None:
@@ -243,6 +242,9 @@ class Request(Vertex):
         return self._dial(self.destination) if is_served and self.url.protocol == "TCP" else ""
 
     def _dial(self, ip: str) -> str:
+        if self.is_in_admin:
+            self.facts.skip("whether the port is open on your machine: this runs in a container")
+            return ""
         return self.facts.read("connection", lambda _: _connect(ip, self.url.port), "")
 
     @property

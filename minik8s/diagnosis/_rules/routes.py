@@ -267,7 +267,7 @@ def no_such_listener(it: Request) -> Seen:
         yield seen(obj=gateway, field="spec.listeners", reason="NoListener", scheme=scheme, listeners=shown)
     elif it.route and it.route.owner["kind"] == "Ingress" and it.addresses:
         ports = Ingress.at(it.facts, it.route.owner).ports
-        may_be_mapped = names.is_local(it.host) and not it.connection_error
+        may_be_mapped = names.is_local(it.host) and not (it.is_in_admin or it.connection_error)
         if it.url.port not in ports and not may_be_mapped:
             yield seen(reason="WrongPort", ports=ports)
 
