@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable
 
+import orjson
+
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
@@ -17,13 +19,13 @@ class ClusterRoleAggregationController(BaseController):
         super().__init__(context)
         self.roles = self.watch("rbac.authorization.k8s.io/v1", "clusterroles")
         self.api = self.client.resource("rbac.authorization.k8s.io/v1", "clusterroles")
+        self.roles.add_index("aggregated", lambda role: [""] if role.get("aggregationRule") else [])
         self.roles.on(self._changed, lambda old, new: self._changed(new), self._changed)
 
     def _changed(self, role: Object) -> None:
         """Enqueue every aggregated role: there are few, and the changed role may be part of any."""
-        for other in self.roles.list():
-            if other.get("aggregationRule"):
-                self.queue.add(meta.name(other))
+        for other in self.roles.by_index("aggregated", ""):
+            self.queue.add(meta.name(other))
 
     async def reconcile(self, key: str) -> None:
         role = self.roles.get(key)
@@ -41,11 +43,12 @@ class ClusterRoleAggregationController(BaseController):
 
 def aggregated(role: Object, roles: Iterable[Object]) -> list[Object]:
     """Return the deduplicated rules of the other roles that match, ordered by selector and then by role name."""
-    rules: list[Object] = []
+    rules: dict[bytes, Object] = {}
     by_name = sorted(roles, key=meta.name)
     for label_selector in role["aggregationRule"].get("clusterRoleSelectors") or ():
         selector = from_label_selector(label_selector)
         for other in by_name:
             if meta.name(other) != meta.name(role) and selector.matches(meta.labels(other)):
-                rules += [rule for rule in other.get("rules") or () if rule not in rules]
-    return rules
+                for rule in other.get("rules") or ():
+                    rules.setdefault(orjson.dumps(rule, option=orjson.OPT_SORT_KEYS), rule)
+    return list(rules.values())

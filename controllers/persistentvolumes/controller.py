@@ -98,7 +98,8 @@ class PersistentVolumeController(BaseController):
         delayed = (storage_class or {}).get("volumeBindingMode") == volumes.WAIT_FOR_CONSUMER
         users = self.pods.by_index("claim", meta.key(claim)) if delayed else []
         waiting = [meta.name(p) for p in users if not pods.is_terminal(p) and not p["spec"].get("nodeName")]
-        step = claim_step(claim, self.volumes.list(), self.volumes.get, delayed=delayed, pods=waiting)
+        candidates = [] if claim["spec"].get("volumeName") else self.volumes.list()
+        step = claim_step(claim, candidates, self.volumes.get, delayed=delayed, pods=waiting)
         if not isinstance(step, Bind) and await self._assign_default_class(claim):
             return
         await self._apply_claim_step(claim, step, storage_class)
