@@ -7,6 +7,8 @@ with the same keys. Failures of other rules are ignored for values that an updat
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
+import orjson
+
 from minik8s.apimachinery.cel.environment import Pool
 from minik8s.apimachinery.cel.errors import Budget, OutOfBudget
 from minik8s.apimachinery.cel.schemas import Types, as_resource, view
@@ -14,6 +16,7 @@ from minik8s.apimachinery.cel.values import NONE, Optional
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
+from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.extensions.rules.rule import ROOT, Rule, is_of
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
@@ -69,6 +72,13 @@ class RuleNode:
         return (variables if old is None else {**variables, "oldSelf": old_self}), with_optional
 
 
+@expiring_cache(8)
+def _root_node(encoded_schema: bytes) -> RuleNode:
+    """Return a schema's rules. They are kept briefly, so that objects use what was compiled to validate their CRD."""
+    schema = orjson.loads(encoded_schema)
+    return RuleNode(schema, schema, Types(), resource=True)
+
+
 def _rule_node(schema: Object, ruled: Object, types: Types) -> RuleNode:
     return RuleNode(schema, ruled, types, schema.get("x-kubernetes-embedded-resource") is True)
 
@@ -93,7 +103,7 @@ class Rules:
     """Validates objects against the CEL rules of one schema."""
 
     def __init__(self, schema: Object) -> None:
-        self.root = RuleNode(schema, schema, Types(), resource=True)
+        self.root = _root_node(orjson.dumps(schema))
         self._node = Node(schema)
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:

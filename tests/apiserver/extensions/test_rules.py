@@ -291,3 +291,11 @@ def test_similar_field_names_do_not_collide_in_cel(fields: Object) -> None:
     definition = {"type": "object", "properties": fields, "x-kubernetes-validations": [rule("self == self")]}
     assert check(definition, "schema") == []
     assert told(definition, {}) == []
+
+
+def test_objects_use_the_rules_that_were_compiled_to_validate_their_crd(monkeypatch) -> None:
+    definition = schema(SPEC, rule("self.spec.replicas < 7"))
+    assert check(definition, "schema") == []
+    monkeypatch.delattr("minik8s.apiserver.extensions.rules.rule.Program")
+    (error,) = Structural(definition).validate({"spec": {"replicas": 7}})
+    assert "failed rule: self.spec.replicas < 7" in str(error)

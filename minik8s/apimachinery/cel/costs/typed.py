@@ -88,15 +88,14 @@ class Typed(Reader):
         super().__init__()
         self._node_ids: dict[int, int] = {}
         self._types: dict[int, bytes] = {}
-        self._overloads: dict[int, list[str]] = {}
+        self._references: dict[int, bytes] = {}
         for number, value in parts(checked.data):
             if number == _TYPE_MAP:
                 entry = fields(value)
                 self._types[entry[_KEY]] = entry.get(_VALUE, b"")
             elif number == _REFERENCE_MAP:
                 entry = fields(value)
-                reference = wire(entry[_VALUE])
-                self._overloads[entry[_KEY]] = [name.decode() for field, _, name in reference if field == _OVERLOAD_ID]
+                self._references[entry[_KEY]] = entry[_VALUE]
         self.tree = read(checked.data, checked.around, self)
 
     def node(self, data: bytes) -> Node:
@@ -109,4 +108,5 @@ class Typed(Reader):
 
     def overloads(self, node: Node) -> list[str]:
         """Return the candidate overloads of a call; there are several if argument types are dynamic."""
-        return self._overloads.get(self._node_ids[id(node)], [])
+        reference = self._references.get(self._node_ids[id(node)], b"")
+        return [name.decode() for field, _, name in wire(reference) if field == _OVERLOAD_ID]
