@@ -6,11 +6,13 @@ and controllers that compare templates start a rollout.
 
 from collections.abc import Iterator
 
-from minik8s.apimachinery import podresources, quantity
+from minik8s.apimachinery import errors, podresources, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.preemption import checkpoint
 
 _FILE_MODE = 0o644
+#: With their defaults, more do not fit into the store, and validating them would hold up the API server.
+_MAX_CONTAINERS = 50_000
 _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
 
 
@@ -67,7 +69,9 @@ def default_pod_spec(spec: Object) -> None:
         spec["serviceAccount"] = account
     for volume in spec.get("volumes") or ():
         _default_volume(volume)
-    for container in containers_of(spec):
+    for count, container in enumerate(containers_of(spec), 1):
+        if count > _MAX_CONTAINERS:
+            raise errors.too_large(f"a pod with more than {_MAX_CONTAINERS} containers cannot be stored")
         _default_container(container)
     pod_level = spec.get("resources") or {}
     for amounts in (spec.get("overhead"), pod_level.get("limits"), pod_level.get("requests")):

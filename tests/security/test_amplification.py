@@ -89,15 +89,30 @@ def test_thousands_of_tag_directives_are_refused(encoding: str) -> None:
         parse_yaml(text.encode(encoding))
 
 
-def test_a_million_empty_objects_are_rejected_before_validating_each() -> None:
+@pytest.fixture
+def low_object_limit(monkeypatch) -> None:
+    monkeypatch.setattr("minik8s.apimachinery.schema.depth.MAX_OBJECTS", 500)
+    monkeypatch.setattr("minik8s.apiserver.protobuf.decode.MAX_OBJECTS", 500)
+
+
+def test_as_many_objects_as_the_store_can_hold_are_accepted() -> None:
+    assert len(parse_json(orjson.dumps([{}] * 500_000))[0]) == 500_000
+
+
+def test_more_objects_are_rejected_before_validating_each(low_object_limit) -> None:
     """Braces inside strings do not count as objects."""
-    listed = b'{"a":[' + b",".join([b"{}"] * 60_000) + b"]}"
+    listed = b'{"a":[' + b",".join([b"{}"] * 600) + b"]}"
     for read in (parse_json, parse_yaml):
         with pytest.raises(DecodeError, match="too many objects"):
             read(listed)
     with pytest.raises(MalformedBody, match="too many objects"):
-        decode_body(body("v1", "Pod", field(2, field(2, b"") * 60_000)))
-    assert parse_json(b'{"a":"' + b"{" * 60_000 + b'"}')[0]["a"] == "{" * 60_000
+        decode_body(body("v1", "Pod", field(2, field(2, b"") * 600)))
+    assert parse_json(b'{"a":"' + b"{" * 600 + b'"}')[0]["a"] == "{" * 600
+
+
+def test_more_containers_than_the_store_can_hold_are_rejected_before_validating_each() -> None:
+    with pytest.raises(StatusError, match="more than 50000 containers"):
+        create(pod(containers=[{}] * 50_001))
 
 
 def test_long_field_name_is_not_copied_for_each_nested_field() -> None:
@@ -216,8 +231,8 @@ def test_long_strings_are_not_retained_in_memory(function: Callable[[str], Any],
     assert sys.getrefcount(text) == before
 
 
-def test_managed_fields_do_not_count_as_objects() -> None:
+def test_managed_fields_do_not_count_as_objects(low_object_limit) -> None:
     """The server adds them, so a client could otherwise not write back what it has read."""
-    owned = b",".join(b'"f:k%d":{}' % number for number in range(60_000))
+    owned = b",".join(b'"f:k%d":{}' % number for number in range(600))
     value, _ = parse_json(b'{"metadata":{"managedFields":[{"fieldsV1":{%b}}]}}' % owned)
-    assert len(value["metadata"]["managedFields"][0]["fieldsV1"]) == 60_000
+    assert len(value["metadata"]["managedFields"][0]["fieldsV1"]) == 600

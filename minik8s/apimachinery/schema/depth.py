@@ -16,9 +16,9 @@ TOO_DEEP = "exceeded max depth"
 _ENCODABLE = 254
 
 
-#: An object takes three bytes of JSON but is defaulted and validated field by field: a million take half a minute.
+#: As many as fit into the 1.5 MiB that the store takes, at three bytes each. Refusing more saves validating them.
 #: Those in ``managedFields`` do not count: the server adds one for every field.
-MAX_OBJECTS = 50_000
+MAX_OBJECTS = 524_288
 TOO_MANY = "too many objects"
 
 

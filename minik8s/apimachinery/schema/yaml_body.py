@@ -6,9 +6,9 @@ from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import MAX_OBJECTS, TOO_MANY, too_many
 from minik8s.componentbase.formats import reader
 
-#: Tighter than for files, because the server parses many bodies at once. Aliases may stand for as many
+#: As many nodes as fit into the 1.5 MiB that the store takes, at two bytes each. Aliases may stand for as many
 #: characters as a JSON body can hold.
-LIMITS = reader.Limits(nodes=250_000, aliased_nodes=250_000, aliased_characters=3 << 20)
+LIMITS = reader.Limits(nodes=786_432, aliased_nodes=250_000, aliased_characters=3 << 20)
 
 
 def parse_yaml(body: bytes) -> tuple[Any, list[str]]:

@@ -5,6 +5,7 @@ import pytest
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apimachinery.schema import parse_yaml, read_object
 from minik8s.apimachinery.schema.decoding import DecodeError
+from minik8s.componentbase.formats.reader import Limits
 
 POD = by_kind("v1", "Pod")
 
@@ -68,7 +69,8 @@ def test_ordinary_aliases_are_resolved() -> None:
     assert value == {"base": {"a": 1}, "other": {"a": 1, "b": 2}, "list": [{"a": 1}, {"a": 1}]}
 
 
-def test_a_body_of_sixty_thousand_keys_is_read_and_the_limit_is_named() -> None:
+def test_a_body_of_sixty_thousand_keys_is_read_and_the_limit_is_named(monkeypatch) -> None:
     assert len(parse_yaml(b"".join(b"k%d: v\n" % number for number in range(60_000)))[0]) == 60_000
-    with pytest.raises(DecodeError, match=r"too many nodes \(the limit is 250,000\)"):
-        parse_yaml(b"- a\n" * 250_000)
+    monkeypatch.setattr("minik8s.apimachinery.schema.yaml_body.LIMITS", Limits(nodes=1000))
+    with pytest.raises(DecodeError, match=r"too many nodes \(the limit is 1,000\)"):
+        parse_yaml(b"- a\n" * 1000)
