@@ -11,7 +11,8 @@ system calls, and could not be cancelled.
 import asyncio
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from time import monotonic
 from typing import Any, ParamSpec, TypeVar
@@ -37,12 +38,14 @@ class ClientGone(Exception):
 class Account:
     """The seconds that a request has used of its current slice. ``request`` is None for the server's own work."""
 
-    __slots__ = ("request", "task", "used")
+    __slots__ = ("is_direct", "is_finishing", "request", "task", "used")
 
     def __init__(self) -> None:
         self.request: Request | None = None
         self.task: asyncio.Task[Any] | None = None
         self.used = 0.0
+        self.is_direct = False
+        self.is_finishing = False
 
     def open(self, request: Request) -> None:
         """Charge the work of the current task, and of the tasks that it starts, to a request."""
@@ -57,7 +60,7 @@ class Account:
 
     def is_abandoned(self) -> bool:
         """Return whether the client has gone. False in any task but the request's own: others may depend on it."""
-        if self.request is None or self.task is not asyncio.current_task():
+        if self.request is None or self.is_finishing or self.task is not asyncio.current_task():
             return False
         connection = self.request.scope.get("connection")
         return connection is not None and connection.transport.is_closing()
@@ -67,14 +70,42 @@ _BACKGROUND = Account()
 _account = ContextVar("time slice account", default=_BACKGROUND)
 
 
+def set_direct(is_direct: bool) -> None:
+    """Say whether the current request is small enough to need no greenlet, which adds a tenth to a small write.
+
+    ``sliced`` then simply calls its function, until one call has outlasted a slice.
+    """
+    _account.get().is_direct = is_direct
+
+
+def run_to_completion() -> None:
+    """Let the current request finish even if its client disconnects."""
+    _account.get().is_finishing = True
+
+
+@contextmanager
+def as_server_work() -> Iterator[None]:
+    """Charge work that other requests wait for to the server, so that it does not queue behind one user's requests."""
+    token = _account.set(_BACKGROUND)
+    try:
+        yield
+    finally:
+        _account.reset(token)
+
+
 async def sliced(function: Callable[_P, _T], /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
     """Call a function and return its result, letting other tasks run at its checkpoints if it takes long.
 
     Raises ``ClientGone`` if the client disconnects meanwhile. That, like a cancellation, unwinds the function.
     """
+    account = _account.get()
+    if account.is_direct and account.task is asyncio.current_task():
+        deadline = monotonic() + SLICE_SECONDS
+        result: _T = function(*args, **kwargs)
+        account.is_direct = monotonic() < deadline
+        return result
     if current_world() is not MACHINE:  # work takes no simulated time, and a run must not depend on the real clock
         return function(*args, **kwargs)
-    account = _account.get()
     if account.used > SLICE_SECONDS:
         await next_turn()
     worker = _idle.worker or _Worker()
@@ -86,7 +117,7 @@ async def sliced(function: Callable[_P, _T], /, *args: _P.args, **kwargs: _P.kwa
     except BaseException:
         worker.throw()  # does nothing if the exception is the function's own
         raise
-    result: _T = worker.result
+    result = worker.result
     worker.result = None
     _idle.worker = worker
     return result

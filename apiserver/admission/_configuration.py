@@ -7,7 +7,7 @@ from typing import Any, Generic, TypeVar
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._timeslice import sliced
+from minik8s.apiserver._timeslice import as_server_work, sliced
 from minik8s.apiserver.cacher import ResourceCache
 from minik8s.componentbase.preemption import checkpoint, checkpointed
 
@@ -42,7 +42,8 @@ class Configuration(Generic[_T]):
         if self._built_version < needed:
             async with self._building:
                 if self._built_version < needed:
-                    await sliced(self._rebuild)
+                    with as_server_work():
+                        await sliced(self._rebuild)
         return self._built
 
     def compiled(self, compile: Callable[[Object], _C], obj: Object) -> _C:

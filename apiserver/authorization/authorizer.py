@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver._timeslice import sliced
+from minik8s.apiserver._timeslice import set_direct, sliced
 from minik8s.apiserver.authorization import action as actions
 from minik8s.apiserver.authorization.action import DENIED, Action, Decision, forbidden, request_key
 from minik8s.apiserver.authorization.node import NodeAuthorizer, PodGraph, References, node_name, references
@@ -116,6 +116,7 @@ class Authorizer:
         If the code needs a decision that is not cached, its outcome is discarded and it is run again once the webhook
         has answered. It must therefore have no side effects.
         """
+        set_direct(False)  # an expression can take long on a small object
         if self._webhook is None:
             return await sliced(function)
         resolution = _Resolution()

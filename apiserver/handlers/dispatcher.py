@@ -4,11 +4,13 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from minik8s.apimachinery.errors import StatusError, not_acceptable
+from minik8s.apimachinery.patch import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver._timeslice import set_direct
 from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.handlers import _componentstatus, reviews
+from minik8s.apiserver.handlers import _componentstatus, decode, reviews
 from minik8s.apiserver.handlers.create import create
 from minik8s.apiserver.handlers.delete import delete, delete_collection
 from minik8s.apiserver.handlers.events import EventLeases
@@ -26,6 +28,10 @@ Handler = Callable[[Request, Endpoint], Awaitable[Result]]
 _OVER_ALL_NAMESPACES = ("list", "watch")
 #: A WebSocket opens these with GET, but they also require the create verb (as upstream since 1.35).
 _NEED_CREATE = ("pods/exec", "pods/attach", "pods/portforward")
+_SMALL_BYTES = 16 * 1024
+#: Formats in which a small body cannot expand, as YAML's aliases and a JSON patch's copies can.
+_LITERAL_MEDIA = (decode.JSON, decode.PROTOBUF, MERGE_PATCH, STRATEGIC_MERGE_PATCH)
+_GROUPS_WITH_CEL = ("admissionregistration.k8s.io", "apiextensions.k8s.io", "resource.k8s.io")
 
 
 class ResourceDispatcher:
@@ -65,6 +71,9 @@ class ResourceDispatcher:
             raise not_allowed()
         if resource.deprecation:
             request.warnings.append(resource.deprecation)
+        endpoint = self._context.endpoints.get(resource)
+        if endpoint is not None and _is_small_write(request, endpoint):
+            set_direct(True)
         if info.subresource:
             return await self._subresource(request)
         if not resource.stored and info.verb in resource.verbs:
@@ -72,7 +81,6 @@ class ResourceDispatcher:
                 return await _componentstatus.read(request, resource, self._context)
             if not info.name:
                 return await self._create_virtual(request)
-        endpoint = self._context.endpoints.get(resource)
         if info.verb not in resource.verbs or endpoint is None or (info.verb == "create" and info.name):
             raise not_allowed()
         if resource.namespaced and not info.namespace and info.verb not in _OVER_ALL_NAMESPACES:
@@ -120,6 +128,20 @@ class ResourceDispatcher:
     async def _check_create(self, request: Request) -> None:
         """Raise 403 unless the user also has the create verb, which create-on-update and pod streams require."""
         await self._context.authorizer.require(request.user, replace(action_of(request), verb="create"))
+
+
+def _is_small_write(request: Request, endpoint: Endpoint) -> bool:
+    """Return whether a request writes a small body to a small object, of a kind whose validation involves no CEL."""
+    info = request.info
+    if info.verb not in ("create", "update", "patch"):
+        return False
+    if endpoint.resource.definition is not None or endpoint.resource.group in _GROUPS_WITH_CEL:
+        return False
+    length = request.header(b"content-length")
+    if not length.isdigit() or int(length) > _SMALL_BYTES or decode.media_type(request) not in _LITERAL_MEDIA:
+        return False
+    entry = endpoint.cache.get(endpoint.key(info.namespace, info.name))
+    return entry is None or len(entry.body) <= _SMALL_BYTES
 
 
 def _check_protobuf(resource: Resource) -> None:

@@ -27,12 +27,14 @@ from minik8s.apiserver.protobuf.decode import (
     message_name,
 )
 from minik8s.componentbase.flags import duration
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.componentbase.preemption import checkpoint, checkpointed
 from minik8s.etcd_raft.varint import encode_varint
 
 #: Encodes a value, without its field's tag and length.
 Write = Callable[[Any], bytes]
 _INTEGERS = ("bool", "int32", "int64")
+#: Shorter lists and maps, which are nearly all, are spared the cost of checkpoints.
+_MANY_ITEMS = 16
 _SECOND = timedelta(seconds=1)
 #: The tags of fields 1 and 2, if they are varints.
 _FIRST_VARINT = b"\x08"
@@ -116,8 +118,13 @@ def _writer(kind: str) -> Write:
     if kind.endswith(WRAPPERS):
         return _repeated_writer(1, "string")
     if kind == _SCHEMA:  # it contains itself, so its writer is looked up on use
-        return lambda schema: _message_writer(_SCHEMA)(schema)
+        return _write_schema
     return _message_writer(kind)
+
+
+def _write_schema(schema: Object) -> bytes:
+    checkpoint()
+    return _message_writer(_SCHEMA)(schema)
 
 
 @functools.cache
@@ -178,8 +185,7 @@ def _repeated_writer(number: int, kind: str) -> Write:
 
     def write(items: list[Any]) -> bytes:
         parts: list[bytes] = []
-        for item in items:
-            checkpoint()
+        for item in items if len(items) < _MANY_ITEMS else checkpointed(items):
             data = encode(item)
             parts += (heads[len(data)], data)
         return b"".join(parts)
@@ -193,8 +199,7 @@ def _map_writer(number: int, kind: str) -> Write:
 
     def write(items: Object) -> bytes:
         parts: list[bytes] = []
-        for name, item in items.items():
-            checkpoint()
+        for name, item in items.items() if len(items) < _MANY_ITEMS else checkpointed(items.items()):
             key = name.encode()
             value = b"" if item is None else encode(item)  # the zero time is null
             entry = b"".join((_FIRST_FIELD[len(key)], key, _SECOND_FIELD[len(value)], value))

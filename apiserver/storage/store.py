@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, Protocol
 import orjson
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver._timeslice import run_to_completion
 from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.etcd_raft.client import (
     Compacted,
@@ -256,9 +257,12 @@ class Store:
 
     async def _txn(self, compare: list[Any], success: list[Any], failure: list[Any]) -> TxnResult:
         try:
-            return await self.transactions.txn(compare, success, failure)
+            result = await self.transactions.txn(compare, success, failure)
         except EtcdError as error:
             raise store_error(error) from error
+        if result.succeeded:
+            run_to_completion()  # the write must be audited as one, and an eviction has further writes to make
+        return result
 
     def _pair(self, kv: Any) -> KeyValue:
         return KeyValue(self.relative(kv.key), kv.value, kv.mod_revision)

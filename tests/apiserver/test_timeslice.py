@@ -13,11 +13,12 @@ from minik8s.apimachinery.resources import lookup
 from minik8s.apimachinery.schema import parse_yaml, read_object
 from minik8s.apiserver import _timeslice
 from minik8s.apiserver._compression import gzipped
-from minik8s.apiserver._timeslice import Account, ClientGone, sliced
+from minik8s.apiserver._timeslice import Account, ClientGone, as_server_work, set_direct, sliced
 from minik8s.apiserver.extensions.schema import Structural, check
 from minik8s.apiserver.metrics import Metrics
 from minik8s.apiserver.protobuf import decode_body
 from minik8s.apiserver.protobuf.encode import encode_body
+from minik8s.apiserver.storage import Store
 from minik8s.apiserver.user import User
 from minik8s.componentbase import preemption
 from minik8s.componentbase.formats import yamlwriter
@@ -138,6 +139,35 @@ async def test_a_task_that_a_request_started_survives_the_disconnect():
         return await asyncio.create_task(sliced(total, 100))
 
     assert await as_request(start(), is_closing=lambda: True) == 4950
+
+
+async def test_work_that_other_requests_wait_for_survives_the_disconnect():
+    async def shared():
+        with as_server_work():
+            return await sliced(total, 100)
+
+    assert await as_request(shared(), is_closing=lambda: True) == 4950
+
+
+async def test_a_request_that_has_written_to_the_store_survives_the_disconnect():
+    async def txn(*_):
+        return SimpleNamespace(succeeded=True, revision=1)
+
+    async def write():
+        await Store(SimpleNamespace(txn=txn)).create("key", b"value")
+        return await sliced(total, 100)
+
+    assert await as_request(write(), is_closing=lambda: True) == 4950
+
+
+async def test_a_small_request_runs_directly_until_a_call_outlasts_a_slice():
+    async def small(first_duration):
+        set_direct(True)
+        await sliced(lambda: [_timeslice.monotonic() for _ in range(first_duration)])
+        await sliced(total, 100)
+
+    assert await yields_of(as_request(small(1))) == 0
+    assert await yields_of(as_request(small(CHECKPOINTS_A_SLICE))) > 0
 
 
 SIZE = 200
