@@ -46,6 +46,7 @@ async def test_a_kubelet_that_resumes_is_offered_only_the_changes_of_its_node():
 @pytest.mark.parametrize("since", [None, 1], ids=["objects", "changes"])
 async def test_a_backlog_beyond_the_buffer_limit_is_written_in_order_as_the_client_reads(since, monkeypatch):
     monkeypatch.setattr(watching, "MAX_WAITING_EVENTS", 10)
+    monkeypatch.setattr(watching, "_BACKLOG_SECONDS", float("inf"))
     cache, written, reading = Pods(1000), [], iter([True, False] * 100)
     watcher = cache.watch("", None, cache.form, since)
     cache.delete("ns0/p00000")

@@ -11,6 +11,7 @@ from minik8s.apiserver.negotiation import Form
 from minik8s.apiserver.protobuf import decode_body
 from tests.apiserver.cacher.filled import PODS, Pods
 from tests.apiserver.protobuf.client import decode_event
+from tests.apiserver.test_timeslice import count_time
 from tests.steady import steady
 
 
@@ -93,7 +94,8 @@ async def test_encodings_that_nobody_asks_for_are_released(encoded, monkeypatch)
     assert kept(pods) == 0
 
 
-async def test_long_list_lets_other_tasks_run_while_it_is_encoded(encoded):
+async def test_long_list_lets_other_tasks_run_while_it_is_encoded(encoded, monkeypatch):
+    count_time(monkeypatch)
     pods = Pods(1000)
     listing = asyncio.create_task(form_of(pods).list([entry.body for entry in pods.entries()], {}))
     await asyncio.sleep(0)
