@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from minik8s.apimachinery.resources import Resource
+from minik8s.componentbase.preemption import checkpoint
 
 
 class StatusError(Exception):
@@ -109,6 +110,7 @@ class FieldError:
 
 
 def required(field: str, detail: str = "") -> FieldError:
+    checkpoint()  # a list can have half a million empty items
     return FieldError("FieldValueRequired", field, "", detail)
 
 

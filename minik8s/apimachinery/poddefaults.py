@@ -68,6 +68,7 @@ def default_pod_spec(spec: Object) -> None:
         spec["serviceAccountName"] = account
         spec["serviceAccount"] = account
     for volume in spec.get("volumes") or ():
+        checkpoint()
         _default_volume(volume)
     for count, container in enumerate(containers_of(spec), 1):
         if count > _MAX_CONTAINERS:

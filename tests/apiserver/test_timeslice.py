@@ -8,9 +8,10 @@ from types import SimpleNamespace
 import orjson
 import pytest
 
+from minik8s.apimachinery.apply import shape
 from minik8s.apimachinery.cel import Budget, Program
 from minik8s.apimachinery.resources import lookup
-from minik8s.apimachinery.schema import parse_yaml, read_object
+from minik8s.apimachinery.schema import parse_yaml, read_object, schema_for
 from minik8s.apiserver import _timeslice
 from minik8s.apiserver._compression import gzipped
 from minik8s.apiserver._timeslice import Account, ClientGone, as_server_work, set_direct, sliced
@@ -168,6 +169,16 @@ async def test_a_small_request_runs_directly_until_a_call_outlasts_a_slice():
 
     assert await yields_of(as_request(small(1))) == 0
     assert await yields_of(as_request(small(CHECKPOINTS_A_SLICE))) > 0
+
+
+async def test_interleaved_work_sees_no_half_built_merge_shape(monkeypatch):
+    monkeypatch.setattr(shape, "_shapes_by_name", {})
+
+    def pod_fields():
+        return list(shape.shape_of(schema_for(lookup("", "v1", "pods"))).fields)
+
+    first, second = await asyncio.gather(as_request(sliced(pod_fields)), as_request(sliced(pod_fields)))
+    assert first == second
 
 
 SIZE = 200

@@ -218,6 +218,7 @@ def _by_identity(items: list[Any], shape: Shape) -> dict[str, list[Any]]:
     groups: dict[str, list[Any]] = {}
     identify = shape.identify
     for item in items:
+        checkpoint()
         step = identify(item)
         if step in groups:
             groups[step].append(item)

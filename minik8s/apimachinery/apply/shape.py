@@ -11,6 +11,7 @@ from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.schema.definitions import Schema
+from minik8s.componentbase.preemption import uninterrupted
 
 LEAF, STRUCT, MAP, KEYED, SET, DEDUCE = range(6)
 
@@ -111,7 +112,8 @@ def shape_of(schema: Schema | None) -> Shape:
         shape = Shape(_kind(schema), schema)
         if schema.name:
             _shapes_by_name[schema.name] = shape
-        _fill(shape, schema)
+        with uninterrupted():  # others must not find it in the cache half filled
+            _fill(shape, schema)
     return shape
 
 
