@@ -54,6 +54,6 @@ def files(directory: str | Path) -> dict[str, Path]:
 
 
 def login_files() -> list[Path]:
-    """Return the node's own files that may hold registry logins, in the order in which upstream's kubelet tries them."""
+    """Return the node's own files that may hold registry logins, in order of precedence."""
     own = [find(_root_dir / name) for name in ("config.json", ".dockercfg")] if _root_dir else []
     return [*own, *filter(None, map(mounted, ("/root/.docker/config.json", "/.docker/config.json")))]
