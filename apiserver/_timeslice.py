@@ -15,12 +15,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from time import monotonic
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, Protocol, TypeVar
 from weakref import WeakKeyDictionary
 
 from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]
 
-from minik8s.apiserver.request import Request
 from minik8s.componentbase.preemption import preempt_at
 from minik8s.componentbase.world import MACHINE, current_world
 
@@ -35,19 +34,26 @@ class ClientGone(Exception):
     """The client disconnected while its request was waiting for a turn."""
 
 
+class _Request(Protocol):
+    """What is needed of ``apiserver.request.Request``, which the storage layer must not import."""
+
+    user: Any
+    scope: Any
+
+
 class Account:
     """The seconds that a request has used of its current slice. ``request`` is None for the server's own work."""
 
     __slots__ = ("is_direct", "is_finishing", "request", "task", "used")
 
     def __init__(self) -> None:
-        self.request: Request | None = None
+        self.request: _Request | None = None
         self.task: asyncio.Task[Any] | None = None
         self.used = 0.0
         self.is_direct = False
         self.is_finishing = False
 
-    def open(self, request: Request) -> None:
+    def open(self, request: _Request) -> None:
         """Charge the work of the current task, and of the tasks that it starts, to a request."""
         self.request = request
         self.task = asyncio.current_task()
