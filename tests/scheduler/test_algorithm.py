@@ -140,3 +140,8 @@ def test_least_allocated_scores_what_is_free_once_the_pod_is_placed():
     [fit] = [plugin for plugin in cluster.plugins if plugin.name == "NodeResourcesFit"]
     score = fit.score(info("p", requests={"cpu": "3", "memory": "4Gi"}), cluster.cache, ())
     assert score(cluster.cache.get("a")) == (60 + 40) / 2
+
+
+def test_the_result_counts_rejected_nodes_as_evaluated():
+    result = Cluster(node("a"), node("b"), node("c", unschedulable=True)).algorithm.decide(info("new"))
+    assert (result.evaluated, result.feasible) == (3, 2)

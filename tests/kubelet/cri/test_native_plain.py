@@ -1,0 +1,118 @@
+"""The native runtime and its shim with containers that are plain processes, which needs no privileges."""
+
+import os
+import signal
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import psutil
+import pytest
+
+from minik8s.kubelet.cri import connect, privileges
+from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
+from minik8s.kubelet.cri.native.containers import signal_number
+from minik8s.kubelet.cri.native.purge import purge
+from minik8s.kubelet.cri.shim.launch import format_error
+from tests.kubelet.cri.conftest import SECONDS, Node
+from tests.kubelet.cri.test_native_streams import collect, read_until
+
+pytestmark = pytest.mark.linux
+
+IDLE = "exec sleep 600"
+
+
+@pytest.fixture
+async def plain(tmp_path, monkeypatch):
+    monkeypatch.setattr(privileges, "detect", AsyncMock(return_value=("plain", "")))
+    root_dir = str(tmp_path / "node")
+    os.mkdir(root_dir)
+    node = Node(*connect("native://", node_name="node", root_dir=root_dir), root_dir, tmp_path / "logs")
+    await node.runtime.start()
+    yield node
+    await node.runtime.close()
+    assert purge(root_dir) == []
+
+
+async def test_a_container_runs_once_and_leaves_its_output_and_exit_code(plain, tmp_path):
+    directory = tmp_path / "not" / "there"
+    script = "echo $PWD $HOME; printf oops >&2; exit 3"
+    container = await plain.run(await plain.sandbox(), script, working_dir=str(directory))
+    status = await plain.ended(container)
+    assert (status.exit_code, status.reason, status.message) == (3, "Error", "")
+    lines = [line.split(" ", 3) for line in Path(status.log_path).read_text().splitlines()]
+    assert {stream: text for _, stream, _, text in lines} == {"stdout": f"{directory} {directory}", "stderr": "oops"}
+    with pytest.raises(RuntimeServiceError, match="not CONTAINER_CREATED"):
+        await plain.runtime.start_container(container)
+    with pytest.raises(RuntimeServiceError, match="not running"):
+        await plain.shell(container, "true")
+    await plain.runtime.remove_container(container)
+    assert await plain.runtime.list_containers() == []
+
+
+async def test_a_command_is_searched_in_the_path_past_files_that_cannot_run(plain, tmp_path):
+    sandbox = await plain.sandbox()
+    for name in ("echo", "text"):
+        (tmp_path / name).touch()
+    envs = [("PATH", f"{tmp_path}:/usr/bin:/bin")]
+    assert await plain.output(sandbox, "", command=["echo", "found"], envs=envs) == "found"
+    errors = {"absent": "executable file not found", "/absent": "no such file", "text": "permission denied"}
+    for program, error in errors.items():
+        with pytest.raises(RuntimeServiceError, match=f'container: exec: "{program}": {error}'):
+            await plain.run(sandbox, "", command=[program], envs=envs)
+
+
+async def test_a_restarted_kubelet_execs_in_measures_and_stops_its_containers(plain):
+    sandbox = await plain.sandbox()
+    graceful = await plain.run(sandbox, IDLE, "graceful")
+    killed = await plain.run(sandbox, IDLE, "killed")
+    created = await plain.create(sandbox, IDLE, "created")
+    await plain.runtime.close()
+    plain.runtime, plain.images = connect("native://", node_name="node", root_dir=plain.root_dir)
+    await plain.runtime.start()
+
+    assert (await plain.runtime.container_status(created)).state is ContainerState.CREATED
+    assert len(await plain.runtime.list_container_stats()) == 2
+    assert await plain.runtime.exec_sync(graceful, ["sh", "-c", "echo in; exit 4"], SECONDS) == (b"in\n", b"", 4)
+    await plain.runtime.stop_container(graceful, 600)
+    await plain.runtime.stop_container(killed, 0)
+    assert (await plain.ended(graceful)).exit_code == 128 + signal.SIGTERM
+    assert (await plain.ended(killed)).exit_code == 128 + signal.SIGKILL
+
+
+async def test_a_container_whose_shim_is_killed_has_exited(plain):
+    container = await plain.run(await plain.sandbox(), IDLE)
+    psutil.Process(plain.runtime._node.records.containers[container].pid).parent().kill()
+    assert "its exit code is not known" in (await plain.ended(container)).message
+
+
+async def test_attach_keeps_the_streams_apart_and_ends_the_input_with_stdin_once(plain):
+    container = await plain.run(await plain.sandbox(), "cat; echo ended >&2", stdin=True, stdin_once=True)
+    session = await plain.runtime.attach(container, stdin=True, tty=False)
+    await session.write_stdin(b"hello\n")
+    await session.close_stdin()
+    assert await collect(session) == {1: b"hello\n", 2: b"ended\n"}
+    await session.kill()
+
+
+@pytest.mark.parametrize("tty", [False, True])
+async def test_a_second_attach_can_write_too(plain, tty):
+    container = await plain.run(await plain.sandbox(), "while read line; do echo got $line; done", stdin=True, tty=tty)
+    for word in (b"first", b"second"):
+        session = await plain.runtime.attach(container, stdin=True, tty=tty)
+        await session.write_stdin(word + b"\n")
+        await read_until(session, b"got " + word)
+        await session.kill()
+
+
+def test_a_launch_error_names_its_file_if_it_has_one():
+    assert format_error(OSError(2, "missing", "/file")) == "/file: missing"
+    assert format_error(OSError(2, "missing")) == "missing"
+    assert format_error(ValueError("bad")) == "ValueError: bad"
+
+
+def test_stop_signals_are_names_numbers_or_real_time_offsets():
+    names = ["term", "15", "SIGRTMIN+3", "SIGRTMAX-1"]
+    assert list(map(signal_number, names)) == [15, 15, signal.SIGRTMIN + 3, signal.SIGRTMAX - 1]
+    for name in ("0", "SIGRTMAX+1", "SIGNOTHING"):
+        with pytest.raises(RuntimeServiceError, match="unknown stop signal"):
+            signal_number(name)
