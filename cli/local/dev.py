@@ -13,9 +13,8 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-import minik8s
 from minik8s.checkout import ROOT
-from minik8s.cli.local._sourcefiles import SourceFiles
+from minik8s.cli.local._sourcefiles import SourceFiles, packages_of
 from minik8s.cli.local.faults import _cluster, _components
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster.providers.interface import Foreground
@@ -37,11 +36,10 @@ async def dev(session: Session, options: DevOptions) -> int:
         raise UsageError(f"--debug-port must be between 1 and {_MAX_PORT}")
     if options.debug_port and not importlib.util.find_spec("debugpy"):
         raise CliError(f"--debug-port needs debugpy: {shlex.quote(sys.executable)} -m pip install debugpy")
-    packages = ("minik8s", *minik8s.TOP_LEVEL)
-    sources = SourceFiles(ROOT / name for name in packages) if options.watch else None
     with _cluster(options) as home, _caught_signals() as signals, contextlib.ExitStack() as stack:
         stack.callback(_restore_terminal, _terminal_modes())
         [name] = _components(home, options)
+        sources = SourceFiles(ROOT / package for package in packages_of(name)) if options.watch else None
         _say(f"moving {name} to this terminal; Ctrl-C hands it back")
         with provider_of(home).foreground(name, options.debug_port) as component:
             _say(shlex.join(component.command))

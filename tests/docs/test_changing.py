@@ -11,6 +11,7 @@ import pytest
 
 from minik8s.checkout import ROOT
 from tests.e2e.terminal import SourceCopy
+from tests.waiting import eventually
 
 PAGE = (ROOT / "docs/contributing/changing-kubernetes.md").read_text()
 #: The last code span before each block, its language and its text.
@@ -53,6 +54,8 @@ def test_each_extension_shows_in_a_trace_and_breaks_no_test(tmp_path):
                 terminal = source.terminal(block)
                 terminal.expect(subject)
             else:
+                if "trace show" in block:  # the span ends after the write that the page waits for
+                    eventually(lambda: "Reconcile happy" in source.run("./mk8s trace show"), "the span", timeout=120)
                 output = source.run(block)
         terminal.expect("scheduler has left this terminal")
         command = [sys.executable, "-m", "pytest", "-q", f"--basetemp={tmp_path / 'inner'}", *AFFECTED_TESTS]

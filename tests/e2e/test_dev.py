@@ -25,13 +25,15 @@ def await_log(source, text):
     eventually(lambda: text in source.run("./mk8s logs scheduler || true"), f"the log has {text!r}", timeout=120)
 
 
-def test_a_save_restarts_it_into_pdb_and_ctrl_c_hands_it_back(source):
+def test_a_save_restarts_it_into_pdb_and_ctrl_c_hands_it_back(source, request):
     file = source.root / "scheduler/component.py"
     original = file.read_text()
     terminal = source.terminal("./mk8s dev scheduler --watch")
     terminal.expect("--kubeconfig=")
     terminal.expect("scheduling on")
     assert "another terminal" in source.run("! ./mk8s dev scheduler 2>&1")
+    if "--nodes=0" in request.node.name:  # a static pod's log goes with the pod
+        await_log(source, "continues in the terminal")
 
     file.write_text(original + "def (\n")
     terminal.expect("SyntaxError")

@@ -42,7 +42,9 @@ class Terminal:
             self.connection.sendall(f"{exit_status}\n".encode())
 
     def attach(self) -> None:
-        """Make the terminal this process's standard streams. Call in the forked child."""
+        """Make the terminal this process's standard streams. Call in the forked child, once it has its log."""
+        with contextlib.suppress(OSError):  # a full disk
+            os.write(2, b"mk8s: the log continues in the terminal of mk8s dev\n")
         for number, descriptor in enumerate(self.descriptors):
             os.dup2(descriptor, number)
         sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
