@@ -36,12 +36,24 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+@functools.cache
+def _quick_lines() -> list[str]:
+    lines = [line.partition("#")[0].strip() for line in (REPOSITORY / "tests/quick.txt").read_text().splitlines()]
+    return list(filter(None, lines))
+
+
+@functools.cache
+def quick_exceptions() -> list[str]:
+    """Return the patterns, as FILE::NAME, of the tests that tests/quick.txt leaves out of its files."""
+    return [line[1:] for line in _quick_lines() if line.startswith("!")]
+
+
 def quick_files() -> dict[str, list[str]]:
     """Return each pattern of tests/quick.txt with the files that it matches."""
-    lines = [line.partition("#")[0].strip() for line in (REPOSITORY / "tests/quick.txt").read_text().splitlines()]
     return {
         pattern: sorted(path.relative_to(REPOSITORY).as_posix() for path in REPOSITORY.glob(f"tests/{pattern}"))
-        for pattern in filter(None, lines)
+        for pattern in _quick_lines()
+        if not pattern.startswith("!")
     }
 
 
@@ -126,6 +138,8 @@ def _is_wanted(item: pytest.Item) -> bool:
     options = item.config.option
     markers = {marker.name for marker in item.iter_markers()}
     if options.quick and not markers.isdisjoint(_NOT_QUICK):
+        return False
+    if options.quick and any(fnmatch.fnmatchcase(item.nodeid, f"tests/{pattern}*") for pattern in quick_exceptions()):
         return False
     if options.long and not _long_topic(item):
         return False

@@ -106,8 +106,8 @@ def test_the_quick_tier_has_tests_of_every_package():
     assert packages - tested == {"testing"}, "the real cluster's test uses minik8s.testing"
 
 
-def test_every_pattern_of_the_long_tier_matches_a_test():
-    for pattern in selection.long_patterns():
+def test_every_pattern_of_a_tier_matches_a_test():
+    for pattern in (*selection.long_patterns(), *selection.quick_exceptions()):
         files, _, function = pattern.partition("::")
         sources = [path.read_text() for path in REPOSITORY.glob(f"tests/{files}") if path.suffix == ".py"]
         functions = re.findall(r"def (test_\w+)", "".join(sources))

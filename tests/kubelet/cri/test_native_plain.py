@@ -3,16 +3,16 @@
 import os
 import signal
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import psutil
 import pytest
 
 from minik8s.kubelet.cri import connect, privileges
-from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
+from minik8s.kubelet.cri.api import ContainerState, LinuxResources, RuntimeServiceError
 from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.purge import purge
-from minik8s.kubelet.cri.shim.launch import format_error
+from minik8s.kubelet.cri.shim import launch, users
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.kubelet.cri.test_native_streams import collect, read_until
 
@@ -79,6 +79,18 @@ async def test_a_restarted_kubelet_execs_in_measures_and_stops_its_containers(pl
     assert (await plain.ended(killed)).exit_code == 128 + signal.SIGKILL
 
 
+async def test_after_a_resize_a_pod_has_the_cpu_shares_of_its_live_containers(plain, monkeypatch):
+    sandbox = await plain.sandbox(cpu_shares=500)
+    await plain.ended(await plain.run(sandbox, "true", "init", resources=LinuxResources(cpu_shares=400)))
+    container = await plain.run(sandbox, IDLE, resources=LinuxResources(cpu_shares=100))
+    cgroups = Mock()
+    monkeypatch.setattr(plain.runtime._node, "cgroups", cgroups)
+    for shares in (100, 200):
+        await plain.runtime.update_container_resources(container, LinuxResources(cpu_shares=shares))
+    assert cgroups.update.call_count == 2
+    cgroups.create.assert_called_once_with("poduid-pod", LinuxResources(cpu_shares=200))
+
+
 async def test_a_container_whose_shim_is_killed_has_exited(plain):
     container = await plain.run(await plain.sandbox(), IDLE)
     psutil.Process(plain.runtime._node.records.containers[container].pid).parent().kill()
@@ -105,9 +117,9 @@ async def test_a_second_attach_can_write_too(plain, tty):
 
 
 def test_a_launch_error_names_its_file_if_it_has_one():
-    assert format_error(OSError(2, "missing", "/file")) == "/file: missing"
-    assert format_error(OSError(2, "missing")) == "missing"
-    assert format_error(ValueError("bad")) == "ValueError: bad"
+    assert launch.format_error(OSError(2, "missing", "/file")) == "/file: missing"
+    assert launch.format_error(OSError(2, "missing")) == "missing"
+    assert launch.format_error(ValueError("bad")) == "ValueError: bad"
 
 
 def test_stop_signals_are_names_numbers_or_real_time_offsets():
@@ -116,3 +128,12 @@ def test_stop_signals_are_names_numbers_or_real_time_offsets():
     for name in ("0", "SIGRTMAX+1", "SIGNOTHING"):
         with pytest.raises(RuntimeServiceError, match="unknown stop signal"):
             signal_number(name)
+
+
+@pytest.mark.parametrize(("mode", "first_id"), [("root", 1 << 20), ("user", 0)])
+def test_the_first_id_beyond_a_user_namespace_is_refused(monkeypatch, mode, first_id):
+    monkeypatch.setattr(launch, "identity", Mock(**{"resolve.return_value": (users.COUNT - 1, users.COUNT, [], "/")}))
+    monkeypatch.setattr(launch, "_chown_stdio", Mock())
+    spec = dict.fromkeys(["user", "group", "groups", "strict_groups"])
+    with pytest.raises(OSError, match=f"group {users.COUNT}: .* ids up to {users.COUNT - 1}"):
+        launch._switch_user(spec | {"mode": mode, "users": first_id, "set_groups": True}, None)

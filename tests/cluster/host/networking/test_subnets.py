@@ -50,3 +50,15 @@ def test_only_pod_routes_that_differ_are_written(netlink):
     network.sync_routes(spec, [{"metadata": {"name": name}, "spec": {"podCIDR": cidr}} for name, cidr in cidrs.items()])
     netlink.put_route.assert_called_once_with(route(wrong, 0, spec.node_address("node-2")))
     netlink.delete_route.assert_called_once_with(route(stale, 0, first))
+
+
+@pytest.mark.parametrize(("before", "commands"), [("0", ["iptables -w 5 -P FORWARD DROP"]), ("1", [])])
+def test_only_a_host_that_was_no_router_gets_a_drop_policy(monkeypatch, tmp_path, before, commands):
+    sysctl = tmp_path / "ip_forward"
+    sysctl.write_text(before)
+    ran = []
+    monkeypatch.setattr(network, "Path", lambda path: sysctl)
+    monkeypatch.setattr(network, "has_iptables", lambda: True)
+    monkeypatch.setattr(network, "run", lambda command: ran.append(" ".join(command)))
+    network.enable_forwarding()
+    assert (sysctl.read_text(), ran) == ("1", commands)
