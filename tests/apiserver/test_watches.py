@@ -75,14 +75,14 @@ async def test_a_watch_resumes_after_the_version_it_names(api: Api, path: str) -
 
 async def test_a_watch_from_a_future_resource_version_waits_for_it(api: Api, path: str) -> None:
     """The client may have got that version from another API server that is ahead."""
-    ahead = int(await version(api, path)) + 3
-    async with watching(api, path, resourceVersion=ahead) as watch:
-        revisions = [
-            int((await api.create(path, config_map(f"c{i}")))["metadata"]["resourceVersion"]) for i in range(8)
-        ]
-        due = [(f"c{i}", revision) for i, revision in enumerate(revisions) if revision > ahead]
-        for name, _ in due:
-            assert (await watch.next())["object"]["metadata"]["name"] == name
+    for attempt in range(20):  # the server's own writes may pass that version before ours begin
+        ahead = int(await version(api, path)) + 3
+        async with watching(api, path, resourceVersion=ahead) as watch:
+            created = [(await api.create(path, config_map(f"c{attempt}-{i}")))["metadata"] for i in range(8)]
+            due = [metadata["name"] for metadata in created if int(metadata["resourceVersion"]) > ahead]
+            assert [(await watch.next())["object"]["metadata"]["name"] for _ in due] == due
+        if len(due) < 8:
+            break
     assert len(due) < 8, "some were before it"
 
 
