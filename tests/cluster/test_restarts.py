@@ -73,3 +73,17 @@ def test_a_survivor_is_adopted_unless_its_flags_are_outdated(host, monkeypatch, 
     host.supervisor.reload(adopt_running=adopt_running)
     assert host.supervisor.managed["c"].running
     assert (record.kill.called, "c" in host.started) == (is_replaced, is_replaced)
+
+
+def test_status_counts_failures_until_the_process_is_stable(host):
+    entry = host.supervisor.managed["a"]
+    entry.failures = 2
+    for age, failures in [(1, 2), (supervisor.STABLE, 0)]:
+        host.now = entry.started + age
+        row = next(row for row in host.supervisor.status()["processes"] if row["name"] == "a")
+        assert (row["age"], row["failures"], row["waiting"]) == (age, failures, 0)
+
+
+@pytest.mark.parametrize(("argument", "code"), [(None, 0), (3, 3), ("a message", 1)])
+def test_a_forked_component_exits_as_the_interpreter_would(argument, code):
+    assert supervisor.zygote._exit_code(Mock(side_effect=SystemExit(argument))) == code
