@@ -79,7 +79,7 @@ def main(argv: list[str]) -> int:
         try:
             lines = COMMANDS[options.command].run(options)
         except (ClusterError, ConfigError, OSError) as error:
-            print(f"ERROR: failed to {options.command}: {disk.explain(error)}", file=sys.stderr)
+            print(f"ERROR: {disk.explain(error)}", file=sys.stderr)
             return 1
     sys.stdout.writelines(f"{line}\n" for line in lines)
     return 0

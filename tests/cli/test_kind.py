@@ -60,7 +60,7 @@ def kind(capfd):
         ("load docker-image", 1, "", "takes IMAGE..."),
         ("build node-image", 1, "", "unknown command"),
         ("create cluster --name ../x", 1, "", "not a valid cluster name"),
-        ("create cluster --image kindest/node@sha256:12", 1, "", "is no version"),
+        ("create cluster --image kindest/node@sha256:12", 1, "", "names no version"),
         ("create cluster --image kindest/node:v1.31.4 --provider compose", 1, "", "leave out image"),
         ("create cluster --kubeconfig .", 1, "", "not a regular file"),
     ],

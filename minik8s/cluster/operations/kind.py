@@ -110,7 +110,9 @@ def _version(images: list[str]) -> str | None:
     for image in filter(None, images):
         match = _IMAGE.fullmatch(image)
         if not match:
-            raise ClusterError(f"the tag of the node image {image} is no version: use one like kindest/node:v1.33.4")
+            raise ClusterError(
+                f"the node image {image} names no version: add a tag, as in kindest/node:v1.33.4, before any @sha256"
+            )
         versions.add(match["version"])
     if len(versions) > 1:
         raise ClusterError(f"the control plane has one version, but its images name {', '.join(sorted(versions))}")
