@@ -13,10 +13,11 @@ _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _METHOD = r"\b(?:GET|HEAD|POST|PUT|PATCH|DELETE)\b"
 _PATH = r'(?P<path>/[^\s"?]*+)'
 _STATUS = r"(?P<status>[1-5]\d\d)\b"
+_COLUMNS = r'(?:\|[^|]*+){1,3}\| *|\+?\d++ [^"]{0,200}+"'  # between bars, or from a size to the quoted request
 #: The common log format and its relatives, columns with the status first, and fields in any order.
 _REQUESTS = (
     re.compile(rf'{_METHOD} {_PATH}\S*(?: HTTP/[\d.]+)?"? (?:- |-> )?{_STATUS}'),
-    re.compile(rf'(?:^| ){_STATUS} (?:(?:\|[^|]*+){{1,3}}\| *)?{_METHOD}[ |"]+{_PATH}'),
+    re.compile(rf'(?:^| )\[?{_STATUS}(?:\]:?)? (?:{_COLUMNS})?{_METHOD}[ |"]+(?:https?://[^/ ]++)?{_PATH}'),
     re.compile(rf'^(?=.*{_METHOD})(?=.*?[ "=]{_PATH}).*?(?i:status|status_?code|response_code)"?[=:] ?"?{_STATUS}'),
 )
 _NAMES = "trace|debug|info|notice|warn|warning|error|severe|crit|critical|fatal|emerg|panic"

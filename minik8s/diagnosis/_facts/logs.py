@@ -185,8 +185,7 @@ def is_refused_login(line: str) -> bool:
 
 def unknown_user(line: str) -> str:
     """Return the user that a database's line says does not exist, or an empty string."""
-    match = _UNKNOWN_USER.search(line)
-    return match["user"] if match else ""
+    return match["user"] if (match := _UNKNOWN_USER.search(line)) else ""
 
 
 def refuses_client(line: str) -> bool:
