@@ -34,6 +34,13 @@ def patched(text, diff):
     return text
 
 
+def test_every_diff_applies():
+    for subject, language, block in BLOCKS:
+        if language == "diff":
+            text = (ROOT / subject).read_text()
+            assert patched(text, block) != text
+
+
 @pytest.mark.long
 @pytest.mark.cluster
 @pytest.mark.root
