@@ -30,6 +30,7 @@ _CA_MIN_REMAINING = datetime.timedelta(days=30)
 _RENEW_DIVISOR = 3
 #: Backdating, to allow for clock skew between hosts.
 _SKEW = datetime.timedelta(minutes=5)
+_MAX_COMMON_NAME = 64
 
 
 @dataclass
@@ -230,6 +231,8 @@ def _key_usage(*, authority: bool) -> x509.KeyUsage:
 
 
 def name_of(common_name: str, organizations: tuple[str, ...]) -> x509.Name:
+    if len(common_name.encode()) > _MAX_COMMON_NAME:
+        raise ClusterError(f"{common_name} exceeds a certificate's {_MAX_COMMON_NAME} characters: use a shorter name")
     attributes = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, organization) for organization in organizations]
     return x509.Name([*attributes, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 

@@ -18,7 +18,7 @@ def write(cert_file: str, key_file: str, common_name: str, hosts: Iterable[str],
     """Write a certificate that is valid for a year, and its key. The key's file must not exist."""
     names = [*map(x509.DNSName, hosts), *map(x509.IPAddress, map(ipaddress.ip_address, addresses))]
     key = ec.generate_private_key(ec.SECP256R1())
-    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, common_name)])
+    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, common_name[:64])])  # the limit of X.509
     now = datetime.datetime.now(datetime.UTC)
     start = now - datetime.timedelta(hours=1)
     end = now + datetime.timedelta(days=365)

@@ -209,3 +209,9 @@ def test_certificates_have_the_extensions_that_upstream_verifies(pki: Pki) -> No
     assert [u._name for u in usage] == ["serverAuth"]
     assert server.extensions.get_extension_for_class(x509.BasicConstraints).value.ca is False
     assert server.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier)
+
+
+def test_a_node_name_that_does_not_fit_a_certificate_is_refused() -> None:
+    assert certificates.name_of(f"system:node:{'n' * 52}", ())
+    with pytest.raises(ClusterError, match="use a shorter name"):
+        certificates.name_of(f"system:node:{'n' * 53}", ())
