@@ -25,7 +25,7 @@ _NAMES = "trace|debug|info|notice|warn|warning|error|severe|crit|critical|fatal|
 _LEVELS = (
     re.compile(rf'(?i)\b(?:level|levelname|lvl|severity)"?[=:] ?"?({_NAMES})\b'),
     re.compile(r"^([IWEF])\d{4} \d\d:"),
-    re.compile(rf"^.{{0,80}}?\b({_NAMES.upper()}|(?:^|(?<=\[))(?i:{_NAMES}))\b"),
+    re.compile(rf"^.{{0,80}}?\b({_NAMES.upper()}|(?:^|(?<=\[))(?i:{_NAMES})|(?<=:)(?:{_NAMES})(?=\]))\b"),
 )
 _BY_INITIAL = dict.fromkeys("tdin", "info") | {"w": "warning", "e": "error", "s": "error"}
 _TRACEBACK = "Traceback (most recent call last):"

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.diagnosis.records import parse
 from tests.diagnosis import cases
-from tests.diagnosis.memory import ago, app, ask, crashed, env, mounting, obj, pod
+from tests.diagnosis.memory import ago, app, ask, crashed, env, mounting, obj, pod, unready
 
 PANIC = "runtime error: index out of range [3] with length 3"
 RAISED = "shop.Gone: no orders"
@@ -126,3 +126,25 @@ def test_a_name_that_has_been_corrected_needs_only_a_restart():
 def test_the_missing_file_is_named_and_not_the_one_that_includes_it():
     broken = crashed('open() "/app/types" failed (No such file) in /app/main:2', **mounting())
     assert ask(broken, settings(900, main="")).findings[0].cause.startswith("/app/types is not in volume")
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [
+        "[Wed 12:50:53] [proxy:warn] no handler for this scheme",
+        json.dumps({"level": "error", "msg": "not a handshake", "method": "GET", "uri": "/", "status": 502}),
+    ],
+)
+def test_what_was_logged_with_a_failed_request_is_shown(reason):
+    assert reason in ask(pod(f"{reason}\n{requests(502)}" * 3)).findings[0].log
+
+
+def test_a_stack_frame_is_not_the_file_that_was_denied():
+    error = json.dumps({"stack": "error: permission denied for table notes\n    at /app/pool.js:45:11"})
+    assert ask(pod(f"{error}\n{requests(500)}" * 3)).findings[0].rule == "logs_errors"
+
+
+def test_a_refused_probe_is_not_blamed_on_the_password():
+    probe = {"exec": {"command": ["ping"]}}
+    cache = unready("NOAUTH Authentication required.", probe=probe, env=env(PASSWORD="hunter22"))
+    assert "Check that the probe sends the credential" in ask(cache).text()

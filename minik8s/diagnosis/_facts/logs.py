@@ -236,5 +236,6 @@ def denials(lines: Sequence[str]) -> list[Denial]:
 
 def last_path(line: str) -> str:
     """Return the last absolute path in a line, or an empty string. One with a line number counts only if alone."""
+    line = line.partition("\\n    at ")[0]  # without a stack trace in a JSON string
     paths = PATH.findall(re.sub(rf"{PATH.pattern}(:| on line )\d+", "", line)) or PATH.findall(line)
     return str(paths[-1]).rstrip(".") if paths else ""

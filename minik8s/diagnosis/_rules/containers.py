@@ -134,7 +134,9 @@ def logs_errors(it: Container) -> Seen:
     if it.state is State.FINE and (failures := requests or it.logged_errors):
         is_repeated = logs.is_repeated(it.recent(it.logged_errors), it.recent(it.records))
         is_failing = is_repeated or len(it.recent(requests)) >= logs.MANY
-        lines = [record.text for record in (*requests[-1:], *it.logged_errors[-2:])]
+        simultaneous = [record for record in it.records if abs(record.time - failures[-1].time) < 1]
+        errors = it.logged_errors or [record for record in simultaneous if record.level in ("warning", "error")]
+        lines = [record.text for record in (*requests[-1:], *errors[-2:])]
         yield seen(
             firm_if(is_failing, HINT),
             reason="RequestsFail" if requests else "LogError",

@@ -46,14 +46,8 @@ def read_only(it: Container) -> Seen:
     if mount or (line and it.security("readOnlyRootFilesystem")):
         is_covering = bool(re.search("mount ?point", line))
         path = logs.last_path(line) or "a file of the image"
-        yield seen(
-            field="volumeMounts",
-            mount=mount,
-            path=path,
-            kind=_file_volume(it, mount),
-            is_covering=is_covering,
-            log=[line],
-        )
+        kind = _file_volume(it, mount)
+        yield seen(field="volumeMounts", mount=mount, path=path, kind=kind, is_covering=is_covering, log=[line])
 
 
 @refinement()

@@ -229,12 +229,14 @@ def credential_in_volume(it: Container) -> Seen:
 
 
 @refinement(proximate=True)
-@says("a server refuses its credential, which comes from {own}")
+@says("{is_probed:if}its probe is refused access", "a server refuses its credential, which comes from {own}")
+@advises("{is_probed:if}Check that the probe sends the credential of {own}, or probe what needs none.")
 @advises("Compare that value, and the user's name, with what the server expects.")
 def credential_refused(it: Container) -> Seen:
     """A server whose credentials are not known refuses the container's."""
     if (line := _rejection(it)) and it.credentials:
-        yield seen(field="env", own=it.credentials, log=[line])
+        is_probed = bool(it.probe and line == it.probe.failure)
+        yield seen(field="" if is_probed else "env", own=it.credentials, is_probed=is_probed, log=[line])
 
 
 @refinement()
