@@ -266,7 +266,7 @@ THROUGH_THE_API = {
 }
 
 #: Command -> the row above whose code does its writing.
-SAME_WRITES = {"store delete": "store repair"}
+SAME_WRITES = {"kind": "up", "store delete": "store repair"}
 
 READ_ONLY = {
     *(
