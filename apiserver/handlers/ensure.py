@@ -17,5 +17,7 @@ async def ensure(endpoint: Endpoint, obj: Object) -> None:
     try:
         await commit.create(endpoint, key, obj)
     except StatusError as error:
-        if error.reason != "AlreadyExists":
+        # A Service that another server has just created is refused as Invalid, because its address is taken.
+        exists = error.reason == "AlreadyExists" or await endpoint.read_from_store(key) is not None
+        if not exists:
             raise

@@ -1,11 +1,16 @@
-"""The authentication ConfigMap that the API server publishes for other servers."""
+"""The objects that API servers create at their start, such as the authentication ConfigMap."""
 
 import datetime
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
+from minik8s.apimachinery import errors, resources
 from minik8s.apiserver.bootstrap import authorities, names
+from minik8s.apiserver.endpoint import Endpoint
+from minik8s.apiserver.handlers import commit
+from minik8s.apiserver.handlers.ensure import ensure
 from tests.apiserver.conftest import Api
 from tests.apiserver.harness import ApiServer, Pki
 
@@ -37,3 +42,18 @@ def test_cas_of_several_servers_are_merged_until_they_expire(tmp_path: Path, mon
     assert authorities("", ours) == ours
     assert authorities(ours, ours) == ours
     assert authorities(old + ours + theirs, ours) == theirs + ours
+
+
+async def test_taken_address_is_an_error_unless_another_server_created_the_same_service(monkeypatch) -> None:
+    service = {"metadata": {"name": "kubernetes", "namespace": "default"}}
+    taken = errors.invalid_value("spec.clusterIPs", ["10.96.0.1"], "provided IP is already allocated")
+    refusal = errors.invalid(resources.lookup("", "v1", "services"), "kubernetes", [taken])
+    monkeypatch.setattr(commit, "create", mock.AsyncMock(side_effect=refusal))
+    endpoint = mock.Mock(Endpoint, cache=mock.Mock(get=lambda key: None), strategy=mock.Mock())
+
+    endpoint.read_from_store.return_value = (service, 2)
+    await ensure(endpoint, service)
+
+    endpoint.read_from_store.return_value = None
+    with pytest.raises(errors.StatusError, match="already allocated"):
+        await ensure(endpoint, service)

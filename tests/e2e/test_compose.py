@@ -96,6 +96,12 @@ def test_up_returns_with_ready_nodes_and_a_kubeconfig(composed: Composed) -> Non
     assert len(composed.get("nodes")["items"]) == 2
 
 
+def test_healthy_start_prints_no_warnings(composed: Composed) -> None:
+    """On a busy machine, a component that has retried for five seconds says so."""
+    warnings = re.findall(r"\| (?:[WEF]\d{4}|\S+ \S+ [WEC]) .*", composed.compose("logs", "--no-color"))
+    assert [line for line in warnings if "; retrying after " not in line] == []
+
+
 def test_commands_that_admin_prints_show_a_page(composed: Composed) -> None:
     apply, fetch, _ = (line.split() for line in admin_log_since_its_start().splitlines() if line.startswith("  "))
     output = composed.compose("exec", "-T", *apply[3:])
