@@ -22,14 +22,9 @@ def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
 
 def running(home: Home) -> Spec:
     """Return the spec of a cluster whose supervisor runs on this host, which created it. Raises ClusterError."""
-    spec = provider_of(home).spec
-    if "compose" in spec.settings:
-        raise ClusterError(
-            f"cluster {home.name} runs under Compose, whose network no other machine reaches; "
-            "for another node, use: mk8s node add"
-        )
-    provider_of(home).require_resizable()
-    return spec
+    provider = provider_of(home)
+    provider.require_joinable()
+    return provider.spec
 
 
 def enter(home: Home, node: str, command: list[str]) -> int:

@@ -13,6 +13,7 @@ from minik8s.cluster.operations._storewatch import StoreWatch
 from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_for
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -63,10 +64,7 @@ async def _await_usable(
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
-        if "layout" in spec.settings:
-            from minik8s.cluster.providers._kubeadm import addons
-
-            await addons.await_pods(spec, client, began, alive, deadline, progress)
+        await provider_for(home, spec).await_addons(client, began, alive, deadline, progress)
 
 
 async def _await_stages(
@@ -88,10 +86,7 @@ async def _await_stages(
         from minik8s.cluster.providers import _switching as switching
 
         await switching.create_additions(spec, client)
-    if "layout" in spec.settings:
-        from minik8s.cluster.providers._kubeadm import addons
-
-        await addons.install(spec, home, client, progress)
+    await provider_for(home, spec).install_addons(client, progress)
     async with progress.spinning("waiting for the nodes"):
         nodes = await _nodes_ready(spec, client, began, alive, deadline)
     if spec.bridged:

@@ -6,6 +6,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.certs.credentials import _AUTHORITIES, write
 from minik8s.cluster.planning.fullplan import full_plan
+from minik8s.cluster.providers.registry import provider_for
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -19,10 +20,7 @@ def main(folder: str) -> int:
         return 1
     if renewed := write(spec, home, full_plan(spec, home)):
         remote_access.kubeconfig(home, spec)
-        if "layout" in spec.settings:
-            from minik8s.cluster.providers._kubeadm import provisioning
-
-            provisioning.refresh(spec, home)
+        provider_for(home, spec).distribute_credentials()
         print(f"renewed {', '.join(renewed)}")
     return 0
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning._options import UpOptions
@@ -13,6 +13,10 @@ from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+
+if TYPE_CHECKING:
+    from minik8s.cluster.deadline import Deadline
+    from minik8s.kubeclient import Client
 
 _T = TypeVar("_T")
 
@@ -132,6 +136,17 @@ class Provider(ABC):
     def starting(self, startup: Startup) -> AbstractContextManager[None]:
         """Give the cluster its addresses and store its spec. After the block, start the components that are missing."""
 
+    async def install_addons(self, client: "Client", progress: Progress) -> None:  # noqa: B027
+        """Create the objects of the components that run in pods, if any. Called once the API server answers."""
+
+    async def await_addons(  # noqa: B027
+        self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
+    ) -> None:
+        """Wait for those pods. Each must have started since ``began``, unless its kubelet is in ``alive``."""
+
+    def distribute_credentials(self) -> None:  # noqa: B027
+        """Copy renewed certificates to the components that cannot read them in ``home``."""
+
     def repair_advice(self) -> str:
         """Return the lines that end the error of a failed resume, if the cluster must run on to be repaired."""
         return ""
@@ -193,6 +208,10 @@ class Provider(ABC):
     @abstractmethod
     def require_resizable(self) -> None:
         """Raise ClusterError unless the cluster runs, and its nodes are managed from here."""
+
+    def require_joinable(self) -> None:
+        """Raise ClusterError unless other machines can join the cluster now."""
+        self.require_resizable()
 
     @abstractmethod
     def require_removable(self, node: str) -> None:

@@ -10,7 +10,7 @@ import signal
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery.release import BUILD
@@ -26,6 +26,10 @@ from minik8s.cluster.providers._supervised import SupervisedProvider
 from minik8s.cluster.providers.interface import Foreground, Member, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
+
+if TYPE_CHECKING:
+    from minik8s.cluster.deadline import Deadline
+    from minik8s.kubeclient import Client
 
 #: Component -> the name of its static pod and of its program.
 _STATIC_PODS = {
@@ -50,6 +54,23 @@ class KubeadmProvider(SupervisedProvider):
         from minik8s.cluster.providers._kubeadm import provisioning
 
         provisioning.provision(self.spec, self.home, startup.progress)
+
+    async def install_addons(self, client: "Client", progress: Progress) -> None:
+        from minik8s.cluster.providers._kubeadm import addons
+
+        await addons.install(self.spec, self.home, client, progress)
+
+    async def await_addons(
+        self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
+    ) -> None:
+        from minik8s.cluster.providers._kubeadm import addons
+
+        await addons.await_pods(self.spec, client, began, alive, deadline, progress)
+
+    def distribute_credentials(self) -> None:
+        from minik8s.cluster.providers._kubeadm import provisioning
+
+        provisioning.refresh(self.spec, self.home)
 
     def repair_advice(self) -> str:
         """Only a running node has a shell, from which to undo the change that keeps it from starting."""

@@ -381,6 +381,12 @@ class ComposeProvider(Provider):
     def require_resizable(self) -> None:
         self.require_running()
 
+    def require_joinable(self) -> None:
+        raise ClusterError(
+            f"cluster {self.home.name} runs under Compose, whose network no other machine reaches; "
+            "for another node, use: mk8s node add"
+        )
+
     def require_removable(self, node: str) -> None:
         self.project.require_compose()
         if len(self.spec.node_names) == 1:
