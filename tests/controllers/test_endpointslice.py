@@ -158,3 +158,9 @@ def test_endpoint_has_a_hostname_only_if_the_pods_subdomain_names_the_service() 
     named = pod(spec={"hostname": "db-0", "subdomain": "db"})
     assert endpoints.shown_hostname(named, service("db")) == "db-0"
     assert endpoints.shown_hostname(named, service("web")) == ""
+
+
+def test_a_slice_has_the_app_protocol_of_the_services_port() -> None:
+    owner = service(ports=[{"name": "web", "port": 80, "targetPort": 8080, "protocol": "TCP", "appProtocol": "http"}])
+    (endpoint_slice,) = reconcile(owner, [], desired(owner, many(1), {})).create
+    assert endpoint_slice["ports"] == [{"name": "web", "port": 8080, "protocol": "TCP", "appProtocol": "http"}]

@@ -34,3 +34,10 @@ async def test_a_service_is_requeued_until_the_cache_has_the_write(tracker, cach
 async def test_only_anothers_write_to_our_slice_queues_the_service(tracker, new, queues):
     tracker._on_update(new, new)
     assert tracker._queue.add.called == queues
+
+
+async def test_a_recreated_service_does_not_wait_for_the_writes_of_the_deleted_one(tracker):
+    tracker._informer.get.return_value = None
+    tracker._informer.by_index.return_value = []
+    tracker.forget("shop/web")
+    assert tracker.slices_of("shop/web") == []

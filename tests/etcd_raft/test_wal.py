@@ -4,6 +4,7 @@ import errno
 import os
 import random
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -222,3 +223,11 @@ def test_one_byte_anywhere_tells_written_space_from_preallocated_zeros(size):
         data = bytearray(size)
         data[position] = 1
         assert not wal_module._is_zero(memoryview(data))
+
+
+def test_an_append_fails_if_the_name_of_its_new_segment_cannot_be_synced(tmp_path, monkeypatch):
+    wal = _filled(tmp_path / "wal", 3)
+    monkeypatch.setattr(wal_module, "_sync_folder", Mock(side_effect=OSError(errno.EIO, os.strerror(errno.EIO))))
+    with pytest.raises(WALError, match="create"):
+        wal.append(None, [Entry(1, 4, bytes(SEGMENT))])
+    wal.close()

@@ -123,3 +123,15 @@ async def test_metadata_only_uses_distinct_accept_headers_for_objects_and_lists(
         assert (await pods.list())["items"] == [], "what some servers make of an empty list"
     partial = "application/json;as=PartialObjectMetadata"
     assert asked == [partial, partial + "List"]
+
+
+@pytest.mark.parametrize("last_code", [200, 403])
+async def test_wait_ready_polls_through_server_errors_until_a_success_or_a_client_error(last_code: int) -> None:
+    codes = [500, 503, last_code]
+
+    async def handler(request: Request) -> Response:
+        return Response(b"{}", codes.pop(0), media_type="application/json")
+
+    async with serving(handler) as client:
+        await client.wait_ready(interval=0)
+    assert codes == []

@@ -1,4 +1,5 @@
 from minik8s.scheduler.event import ClusterEvent
+from minik8s.scheduler.node import ZONE_LABEL
 from tests.scheduler.objects import Cluster, info, node
 
 
@@ -92,3 +93,11 @@ def test_removing_an_unknown_pod_is_a_no_op() -> None:
     cluster.cache.remove_pod("uid-unknown")
     cluster.cache.remove_node("unknown")
     assert cluster.cache.sizes() == {"nodes": 1, "pods": 0, "assumed_pods": 0}
+
+
+def test_nodes_are_interleaved_again_when_one_changes_its_zone() -> None:
+    zones = {"a": "east", "b": "east", "c": "west"}
+    cluster = Cluster(*(node(name, labels={ZONE_LABEL: zone}) for name, zone in zones.items()))
+    assert [each.name for each in cluster.cache.nodes] == ["a", "c", "b"]
+    cluster.cache.set_node(node("c", labels={ZONE_LABEL: "east"}))
+    assert [each.name for each in cluster.cache.nodes] == ["a", "b", "c"]

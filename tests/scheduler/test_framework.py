@@ -88,3 +88,16 @@ async def test_bound_pods_stay_whole_for_an_unknown_plugin(monkeypatch, plugin, 
     monkeypatch.setattr(component, "default_plugins", lambda *args, **kwargs: [plugin()])
     async with Client(Config("https://nowhere")) as client:
         assert component._Parts(client, InformerFactory(client), set(), None).trims_pods == trims_pods
+
+
+@pytest.mark.parametrize(("rival_weight", "winner"), [(1, "a"), (2, "b")])
+def test_a_plugin_without_a_weight_counts_once(rival_weight, winner):
+    class Unweighted(Plugin):
+        name = "Unweighted"
+
+        def score(self, pod, cluster, feasible):
+            return lambda node: MAX_SCORE if node.name == "a" else 0
+
+    rival = Prefers("b", rival_weight, local=False, normalize=None)
+    rival.score = lambda pod, cluster, feasible: lambda node: 75 if node.name == "b" else 0
+    assert Cluster(node("a"), node("b"), plugins=[Unweighted(), rival]).place("p") == winner

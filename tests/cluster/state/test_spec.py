@@ -214,3 +214,10 @@ def test_unreadable_cluster_does_not_block_starting_another(tmp_path: Path, monk
     for file in (tmp_path / "hurt").glob("cluster.json*"):
         file.write_text("{")
     assert [spec.name for spec in others(Home("mine"))] == ["sound"]
+
+
+@pytest.mark.parametrize("rootless", [False, True])
+def test_a_bridged_cluster_has_ingress_ports_on_the_host_only_if_it_is_rootless(rootless: bool) -> None:
+    spec = whole(slot=0, rootless=rootless)
+    assert spec.bridged
+    assert ("ingress/http" in spec.ports) == rootless

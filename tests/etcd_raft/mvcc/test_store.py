@@ -50,3 +50,11 @@ def test_a_revision_just_outside_is_refused(store, method, revision, error):
 
 def test_compaction_keeps_a_deletion_at_its_revision_and_changes_exclude_their_end(store):
     assert [(revision, change.deleted) for revision, change in store.changes(0, 6)] == [(4, True), (5, False)]
+
+
+@pytest.mark.parametrize("length", [1, 127, 128, 300])
+def test_a_change_read_from_the_log_has_its_whole_key(store, length):
+    key = b"k" * length
+    with store.writing() as write:
+        write.put(key, b"value", 0)
+    assert [(revision, change.key) for revision, change in store.changes(7, 8)] == [(7, key)]

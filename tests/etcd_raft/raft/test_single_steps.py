@@ -287,3 +287,8 @@ def test_entries_after_a_snapshot_are_not_applied_before_it_is_stored():
     assert log.to_apply(100) == []
     log.snapshot_stored(5)
     assert log.to_apply(100) == [Entry(1, 6)]
+
+
+def test_a_member_without_a_stored_hard_state_has_not_voted():
+    node = RawNode(Config(2, lambda n: 0), conf=ConfState(VOTERS))
+    assert (node.raft.term, node.raft.vote) == (0, 0)
