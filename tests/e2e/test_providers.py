@@ -67,8 +67,9 @@ COMMANDS = {
 
 
 def write_launcher(folder, *command):
-    (folder / "mk8s").write_text(f'#!/bin/sh\nexec {" ".join(command)} -P -m minik8s "$@"\n')
-    (folder / "mk8s").chmod(0o755)
+    for name, module in (("mk8s", "minik8s"), ("pytest", "pytest")):
+        (folder / name).write_text(f'#!/bin/sh\nexec {" ".join(command)} -P -m {module} "$@"\n')
+        (folder / name).chmod(0o755)
 
 
 def shell(folder, script):
@@ -124,3 +125,20 @@ TUTORIALS = ("first-application.md", "what-happens-when-you-apply.md", "breaking
 @pytest.mark.parametrize("name", [pytest.param(name, marks=compose_stack.MARKS) for name in TUTORIALS])
 def test_tutorial_runs_on_a_mac_with_docker(mac, name, tmp_path):
     assert "creating cluster default with Docker Compose" in check_tutorial(name, mac, tmp_path)
+
+
+USERS_TEST = """
+from pathlib import Path
+
+def test_pod_runs_in_docker(cluster):
+    cluster.apply(Path(__file__).with_name("01-hello.yaml"))
+    cluster.wait_for("deployment/hello", "Available", timeout=240)
+    assert cluster.get("node/node-1")["status"]["nodeInfo"]["containerRuntimeVersion"].startswith("docker://")
+    assert cluster.status().healthy
+"""
+
+
+@pytest.mark.parametrize("option", [pytest.param("--mk8s-provider=compose", marks=compose_stack.MARKS)])
+def test_fixture_runs_real_pods_on_a_mac_with_docker(mac, option, tmp_path):
+    (tmp_path / "test_user.py").write_text(USERS_TEST)
+    assert "1 passed" in shell(tmp_path, f"cp {mac}/examples/01-hello.yaml .; {mac}/pytest {option}")
