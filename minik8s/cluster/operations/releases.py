@@ -28,6 +28,8 @@ _RELEASE = re.compile(r"v1\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?", re.ASCII)
 _MINOR = re.compile(r"v1\.\d+", re.ASCII)
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 _TIMEOUT = 60.0
+#: The first minor version with the admission plugin DenyServiceExternalIPs, and with the EndpointSlices that we read.
+_OLDEST_MINOR = 21
 
 
 def target() -> str:
@@ -61,6 +63,9 @@ def _select_control_plane(options: UpOptions, progress: Progress) -> None:
         raise ClusterError(f"Kubernetes {version}: upstream releases its control plane for Linux only; name no version")
     if options.layout:
         raise ClusterError("--layout kubeadm does not go with --kubernetes-version")
+    minor = re.match(r"v?1\.(\d+)", version, re.ASCII)
+    if minor and int(minor[1]) < _OLDEST_MINOR:
+        raise ClusterError(f"Kubernetes {version} is too old for minik8s's nodes: name 1.{_OLDEST_MINOR} or later")
     binaries = {component: selection.BINARIES[component] for component in selection.CONTROL_PLANE}
     folder = download(version, binaries.values(), progress)
     options.upstream = {component: str(folder / name) for component, name in binaries.items()} | options.upstream

@@ -67,7 +67,14 @@ def test_a_wrong_download_is_not_cached(site, tmp_path, damage, complaint):
 @pytest.mark.linux
 @pytest.mark.parametrize(
     ("version", "complaint"),
-    [("1.31.3", "cannot get Kubernetes v1.31.3"), ("../1.31", "is no Kubernetes"), ("", "is no"), (1.3, "a string")],
+    [
+        ("1.31.3", "cannot get Kubernetes v1.31.3"),
+        ("v1.20.15", "too old for minik8s's nodes: name 1.21 or later"),
+        ("1.21.0", "cannot get Kubernetes v1.21.0"),
+        ("../1.31", "is no Kubernetes"),
+        ("", "is no"),
+        (1.3, "a string"),
+    ],
 )
 def test_up_creates_nothing_for_a_version_that_cannot_be_had(site, tmp_path, version, complaint):
     with pytest.raises(ClusterError, match=complaint):
