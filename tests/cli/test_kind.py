@@ -14,6 +14,7 @@ import yaml
 
 from minik8s.cli._kind import action, commands
 from minik8s.cli._kind.main import main
+from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import launcher
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -108,6 +109,23 @@ def test_flags_override_the_environment_and_the_file(kind, monkeypatch, flags, v
     [options] = requests
     assert options.settings["names"] == [f"{name}-control-plane", f"{name}-worker"]
     assert options.kubernetes_version == version
+
+
+@pytest.mark.parametrize("retain", [False, True])
+def test_a_failed_create_ends_by_saying_whether_the_logs_remain(kind, monkeypatch, retain):
+    def crash(options, _):
+        home = Home(options.name)
+        home.create()
+        Spec(home.name).save(home)
+        raise ClusterError("see the logs")
+
+    removed = []
+    monkeypatch.setattr(launcher, "up", crash)
+    monkeypatch.setattr("minik8s.cluster.operations.kind.down", lambda name, _, purge: removed.append((name, purge)))
+    code, _, log = kind(f"create cluster --provider supervisor --retain={retain}")
+    assert code == 1
+    assert removed == ([] if retain else [("kind", True)])
+    assert log.endswith("see the logs\n" if retain else "removed with its logs; --retain keeps them\n")
 
 
 def test_action_prepares_a_stock_runner_and_its_registry(tmp_path, monkeypatch):

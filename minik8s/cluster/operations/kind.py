@@ -19,6 +19,7 @@ _NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9]
 #: ``system:node:NAME-control-plane2`` has to fit the 64 characters of a common name in a certificate.
 _MAX_NAME = 37
 _IMAGE = re.compile(r"[^@]+:(?P<version>v?1\.\d+\.\d+[^@/]*)(@.*)?")
+_REMOVED = "the cluster has since been removed with its logs; --retain keeps them"
 
 
 class KindCluster(ClusterConfigFile):
@@ -57,10 +58,13 @@ class KindCluster(ClusterConfigFile):
                     self._up_with_compose(options, progress)
                 else:
                     self._up_with_supervisor(options, registry, progress)
-            except BaseException:
-                if home.exists() and not retain:
-                    down(home.name, Progress(quiet=True), purge=True)
-                    progress.note("removed the cluster with its logs; --retain keeps them")
+            except BaseException as error:
+                if retain or not home.exists():
+                    raise
+                down(home.name, Progress(quiet=True), purge=True)
+                if isinstance(error, ClusterError):  # its text may point to the logs
+                    raise ClusterError(f"{error}\n{_REMOVED}") from None
+                progress.note(_REMOVED)
                 raise
         return home
 
