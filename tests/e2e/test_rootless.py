@@ -161,6 +161,14 @@ def test_rootless_cluster_answers_after_an_upgrade(plain: Running) -> None:
     assert "node-1" in plain.kubectl("get", "nodes")
 
 
+def test_up_of_a_running_rootless_cluster_keeps_the_ports_of_an_addon_that_is_off(plain: Running, tmp_path: Path):
+    (tmp_path / "cluster.yaml").write_text("addons: {ingress: false}")
+    plain.up("--config", str(tmp_path / "cluster.yaml"))
+    ports = plain.spec.ports
+    plain.up()
+    assert plain.spec.ports == ports
+
+
 def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     said = plain.up("--nodes", "2").stdout
     assert "not root: pods have no resource limits, and egress for TCP and DNS only" in said

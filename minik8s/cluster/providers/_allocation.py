@@ -150,7 +150,8 @@ def _allocate_port(
     is_balanced = endpoint == "apiserver-0" and LOAD_BALANCER in running
     process = LOAD_BALANCER if is_balanced else endpoint.partition("/")[0]
     stored = spec.ports.get(endpoint)
-    is_relayed = "layout" in spec.settings and "published" in running  # the component is a pod, behind that relay
+    has_own_network = spec.rootless or "layout" in spec.settings
+    is_relayed = has_own_network and "published" in running  # the relay holds the port, even if the component is off
     if stored and (process in running or is_relayed):
         if requested and requested != stored:
             raise ClusterError(f"{process} is running on port {stored}; take the cluster down first to change that")
