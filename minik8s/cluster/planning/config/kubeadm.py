@@ -3,7 +3,8 @@
 We do not run kubeadm, but most patches only set ``extraArgs`` or ``nodeRegistration``, which can be honoured; other
 fields produce a note. File paths in flags refer to kind's node container, and are mapped back to the host through
 ``extraVolumes`` and ``extraMounts``. Both ``v1beta3`` (a map of arguments) and ``v1beta4`` (a list of names and
-values) are accepted. Patches of a component's own configuration are left to :mod:`.componentpatches`.
+values) are accepted, and so are JSON patches. Patches of a component's own configuration are left to
+:mod:`.componentpatches`.
 """
 
 from typing import Any
@@ -12,6 +13,7 @@ from pydantic import ValidationError
 
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.config import _jsonpatches
 from minik8s.cluster.planning.config.schema import Cluster, Node, Taint
 from minik8s.componentbase.formats import reader
 
@@ -30,14 +32,14 @@ def merge(config: Cluster, notes: list[str]) -> None:
 
 
 def _merge(config: Cluster, notes: list[str]) -> None:
-    shared = _documents(config.kubeadmConfigPatches, _FIELD)
+    shared = _patches_of(config, _FIELD, notes)
     if config.nodes is None and any(patch.get("kind") in _NODE_KINDS for patch in shared):
         config.nodes = [Node()]  # the default, which the patch is for
     nodes = config.nodes or []
     for patch in shared:
         _apply(patch, nodes, config, notes)
     for number, node in enumerate(nodes):
-        for patch in _documents(node.kubeadmConfigPatches, f"nodes[{number}].{_FIELD}"):
+        for patch in _patches_of(node, f"nodes[{number}].{_FIELD}", notes):
             _apply(patch, [node], config, notes)
     notes[:] = dict.fromkeys(notes)  # a patch is often repeated for each node
 
@@ -83,6 +85,15 @@ def _set_default_flags(config: Cluster, flags: Any, component: str, values: dict
             config.foreign.add(flag)
         elif (existing := flags[component][flag]) != value:
             notes.append(f"{_FIELD}: --{flag}={value} of {component} has no effect: it is already set to {existing}")
+
+
+def _patches_of(owner: Cluster | Node, place: str, notes: list[str]) -> list[dict[str, Any]]:
+    """Return the merge patches of the cluster or a node, and then its JSON patches as merge patches."""
+    converted = [
+        _jsonpatches.to_merge_patch(entry, f"{place}JSON6902[{number}]", notes)
+        for number, entry in enumerate(owner.kubeadmConfigPatchesJSON6902)
+    ]
+    return [*_documents(owner.kubeadmConfigPatches, place), *converted]
 
 
 def _documents(patches: list[str], place: str) -> list[dict[str, Any]]:

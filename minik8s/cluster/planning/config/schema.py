@@ -27,13 +27,11 @@ _FLAG = re.compile(r"[a-z][a-z0-9-]*")
 _MIN_MEMORY = 1 << 20
 _MAX_MEMORY = 1 << 50
 
-_NO_KUBEADM = "no kubeadm is used; flags are set below flags:"
 _NO_CONTAINERD = "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d"
 #: kind's fields that have no effect here, each with the explanation shown to the user.
 IGNORED_FIELDS = {
     "featureGates": "they have no feature gates (see docs/reference/compatibility.md); upstream's get them",
     "runtimeConfig": "all implemented APIs are always served; upstream's API server gets it",
-    "kubeadmConfigPatchesJSON6902": _NO_KUBEADM,
     "containerdConfigPatches": _NO_CONTAINERD,
     "containerdConfigPatchesJSON6902": _NO_CONTAINERD,
     "networking.podSubnet": "each cluster gets a subnet of its own, 10.64.0.0/16 or a later one; --subnet chooses it",
@@ -44,7 +42,6 @@ IGNORED_FIELDS = {
     "networking.dnsSearch": "pods have the search list of this machine",
     "nodes[].image": "nodes are not containers, and run minik8s's own version",
     "nodes[].gpus": "pods get no GPUs",
-    "nodes[].kubeadmConfigPatchesJSON6902": _NO_KUBEADM,
     "nodes[].extraMounts[].selinuxRelabel": "files keep their labels",
     "nodes[].extraMounts[].propagation": "hostPath volumes use the directory itself, with their own mountPropagation",
 }

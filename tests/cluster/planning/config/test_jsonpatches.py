@@ -1,0 +1,58 @@
+"""A kind file's JSON patches take effect like its merge patches."""
+
+import json
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import flags
+from tests.cluster.planning.config.test_loader import read
+
+
+def field(patch, kind="ClusterConfiguration"):
+    text = patch if isinstance(patch, str) else json.dumps(patch)
+    return {"kubeadmConfigPatchesJSON6902": [{"group": "kubeadm.k8s.io", "kind": kind, "patch": text}]}
+
+
+def add(path, value):
+    return {"op": "add", "path": path, "value": value}
+
+
+@pytest.mark.parametrize(
+    "operation",
+    [
+        add("/apiServer/extraArgs/anonymous-auth", "false"),
+        add("/apiServer/extraArgs/-", {"name": "anonymous-auth", "value": "false"}),
+        {"op": "replace", "path": "/apiServer/extraArgs", "value": {"anonymous-auth": False}},
+    ],
+)
+def test_operation_sets_a_flag(tmp_path, operation):
+    patch = [operation, add("/apiServer/certSANs/-", "shop.example")]
+    config, notes = read(tmp_path, json.dumps(field(patch)))
+    assert config.flags["apiserver"] == {"anonymous-auth": "false"}
+    assert config.listen == ["shop.example"]
+    assert not notes
+
+
+def test_patch_of_a_node_is_for_that_node_alone(tmp_path):
+    patch = field([add("/nodeRegistration/kubeletExtraArgs/max-pods", "9")], "JoinConfiguration")
+    config, _ = read(tmp_path, json.dumps({"nodes": [{"role": "worker"}, {"role": "worker"} | patch]}))
+    assert [node.flags for node in config.nodes] == [{}, {"kubelet": {"max-pods": "9"}}]
+
+
+def test_restriction_is_refused_rather_than_dropped(tmp_path):
+    patch = field([add("/enableDebuggingHandlers", False)], "KubeletConfiguration")
+    with pytest.raises(ClusterError, match="is not supported"):
+        flags.check(*read(tmp_path, json.dumps(patch)))
+
+
+@pytest.mark.parametrize("operation", [{"op": "remove", "path": "/etcd"}, add("/apiServer/extraArgs/0/value", "a")])
+def test_operation_on_existing_content_is_noted(tmp_path, operation):
+    _, [note] = read(tmp_path, json.dumps(field([operation])))
+    assert f"{operation['op']} of {operation['path']} has no effect" in note
+
+
+@pytest.mark.parametrize("patch", ["op: add", "- [", "- add"])
+def test_malformed_patch_is_an_error(tmp_path, patch):
+    with pytest.raises(ClusterError, match="kubeadmConfigPatches"):
+        read(tmp_path, json.dumps(field(patch)))
