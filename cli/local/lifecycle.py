@@ -55,6 +55,7 @@ def up(argv: list[str]) -> int:
     """Run ``mk8s up``."""
     description = "Create, resume or extend a cluster, and wait until it is ready."
     parser = parser_of("up", description, selection.DEFAULT)
+    parser.epilog = "Examples:\n  mk8s up -f examples/01-hello.yaml\n  mk8s up --name big --nodes 3 --etcd 3"
     parser.set_defaults(name=None)  # an explicit --name, even "default", overrides the name in --config
     parser.add_argument(
         "--listen",
