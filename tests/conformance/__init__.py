@@ -1,1 +1,1 @@
-"""Our own tests of what Kubernetes' newer conformance specs require. docs/reference/conformance.md lists them."""
+"""Our own tests of what Kubernetes' newer conformance specs require."""
