@@ -18,7 +18,7 @@ def run(name: str, arguments: list[str]) -> int:
         from minik8s.cli.cmd import help
 
         return help.without_command(name, arguments)
-    if command.flags is None:
+    if command.takes_argv:
         return int(load(command)(arguments))
     try:
         options = parse(flags_of(f"{CONNECTION}\n{command.flags}\n-h, --help=false: show this help"), arguments)

@@ -59,13 +59,14 @@ def complete(arguments: list[str]) -> int:
     *before, prefix = arguments or [""]
     name, rest = find(before)
     command = COMMANDS.get(name)
-    flags = flags_of(CONNECTION + ((command.flags or "") if command else ""))
+    global_flags = "" if command and command.takes_argv else CONNECTION
+    flags = flags_of(global_flags + ((command.flags or "") if command else ""))
     if prefix.startswith("-"):
         _print_candidates([(f"--{flag.name}", flag.help) for flag in sorted(flags)], prefix)
     elif command is None or (subcommands_of(name) and not rest):
         listed = subcommands_of(name if command else "")
         _print_candidates([(candidate.name.rpartition(" ")[2], candidate.summary) for candidate in listed], prefix)
-    if command is None or command.flags is None or prefix.startswith("-") or not command.function:
+    if command is None or command.takes_argv or prefix.startswith("-") or not command.function:
         return 0
 
     async def complete_argument(session: Session, options: GlobalOptions) -> int:

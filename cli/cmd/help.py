@@ -6,6 +6,7 @@ import shutil
 import sys
 import textwrap
 
+from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, subcommands_of
 from minik8s.cli.util.flags import Flag, FlagError, flags_of, parse
 
@@ -35,6 +36,8 @@ def _listed(commands: list[Command]) -> list[str]:
 
 def command_help(command: Command) -> str:
     """Render a command's help: description, examples, subcommands, options and usage."""
+    if command.description:
+        return parser_for(command.name).format_help().rstrip()
     lines = [f"{command.summary}."]
     if command.examples:
         lines += ["", "Examples:", textwrap.indent(textwrap.dedent(command.examples).strip(), "  ")]

@@ -13,48 +13,24 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import _faultflags
-from minik8s.cli.util._helpparser import HelpParser
+from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk, home
 from minik8s.componentbase.host import statefile, system
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import EnvtestOptions
+    from minik8s.cli.options.commands import EnvtestOptions
 
 
 _HEADER = "#!/bin/sh\n# Written by mk8s envtest.\n"
 _PYTHON = (sys.executable, "-P", "-m")
-#: The value of a bare ``--faults``: each start of the API server draws a seed.
-_NEW_SEED = -1
-
-
-def _parse_arguments(argv: list[str]) -> EnvtestOptions:
-    parser = HelpParser(
-        prog="mk8s envtest",
-        description="Write the programs that controller-runtime's envtest starts, and print their directory.",
-        epilog='Example: KUBEBUILDER_ASSETS="$(mk8s envtest)" go test ./...',
-        allow_abbrev=False,
-    )
-    parser.add_argument("--controllers", action="store_true", help="also run the controller manager and the scheduler")
-    parser.add_argument("--node", action="store_true", help="also run a node, so that pods run; implies --controllers")
-    parser.add_argument("--bin-dir", type=Path, help="where to write them (default: below $MK8S_HOME/.envtest)")
-    parser.add_argument(
-        "--faults",
-        nargs="?",
-        type=_seed,
-        const=_NEW_SEED,
-        metavar="SEED",
-        help="disturb the suite's watches with random faults that a real cluster can produce",
-    )
-    _faultflags.add(parser, default_kinds="watch")
-    options: EnvtestOptions = parser.parse_args(argv)
-    _faultflags.check(parser, options)
-    return options
 
 
 def main(argv: list[str]) -> int:
     """Write the scripts for the mode that the flags select, and print their directory."""
-    options = _parse_arguments(argv)
+    parser = parser_for("envtest", bin_dir=Path, faults=_seed, **_faultflags.READERS)
+    options: EnvtestOptions = parser.parse_args(argv)
+    _faultflags.check(parser, options)
     mode = "controllers" if options.controllers else "apiserver"
     if options.node:
         mode = "node"
@@ -68,9 +44,8 @@ def main(argv: list[str]) -> int:
     try:
         directory = (options.bin_dir or home.root() / ".envtest" / name).absolute()
         log = directory / "faults.log"
-        launcher = (
-            [*_PYTHON, "minik8s.cli.envtest._faults", settings, _without_seed(argv), str(log)] if settings else []
-        )
+        flags = shlex.join(_faultflags.without_seed(argv))
+        launcher = [*_PYTHON, "minik8s.cli.envtest._faults", settings, flags, str(log)] if settings else []
         write(directory, mode, launcher)
     except (ClusterError, OSError) as error:
         print(f"error: {disk.explain(error)}", file=sys.stderr)
@@ -88,17 +63,10 @@ def _seed(text: str) -> int:
 
 
 def _fault_settings(options: EnvtestOptions) -> str:
-    """Return the JSON that configures the API server's faults."""
-    seed = {} if options.faults == _NEW_SEED else {"seed": str(options.faults)}
+    """Return the JSON that configures the API server's faults. Without a seed, each start draws one."""
+    seed = {} if options.faults is True else {"seed": str(options.faults)}
     rates = _faultflags.rates(options, _faultflags.WATCH_KINDS)
     return json.dumps({**seed, "rates": rates, "spare": _faultflags.spared(options)})
-
-
-def _without_seed(argv: list[str]) -> str:
-    """Return the command's options other than ``--faults``, as shell words."""
-    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-    parser.add_argument("--faults", nargs="?")
-    return shlex.join(parser.parse_known_args(argv)[1])
 
 
 def write(directory: Path, mode: str, launcher: Sequence[str] = ()) -> None:

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import _FaultFlags
+    from minik8s.cli.local.arguments import Reader
+    from minik8s.cli.options.commands import FaultFlags
 
 WATCH_KINDS = ("delay", "close", "expire")
 ALL_KINDS = (*WATCH_KINDS, "stale", "conflict", "throttle", "timeout")
@@ -16,32 +17,7 @@ _GROUPS = {"watch": WATCH_KINDS, "all": ALL_KINDS}
 _SPARED = ("kubectl", "mk8s")
 
 
-def add(parser: argparse.ArgumentParser, default_kinds: str) -> None:
-    """Add the flags that refine ``--faults``. ``default_kinds`` is for the help."""
-    parser.add_argument(
-        "--fault-kinds",
-        type=_kinds,
-        action="extend",
-        metavar="KIND,...",
-        help=f"the faults to inject: {', '.join(ALL_KINDS)}, watch (the first three) or all (default: {default_kinds})",
-    )
-    parser.add_argument(
-        "--fault-rates",
-        type=_rates,
-        action="extend",
-        metavar="KIND=CHANCE,...",
-        help="also inject these faults, with these chances from 0 to 1 instead of their default ones",
-    )
-    parser.add_argument(
-        "--fault-spare",
-        type=_words,
-        action="extend",
-        metavar="CLIENT,...",
-        help=f"user names or starts of User-Agents that get no faults; empty for none (default: {','.join(_SPARED)})",
-    )
-
-
-def check(parser: argparse.ArgumentParser, options: _FaultFlags) -> None:
+def check(parser: argparse.ArgumentParser, options: FaultFlags) -> None:
     """Exit with a usage error if faults are refined but not switched on, or if their rates cannot all be met."""
     refinements = (options.fault_kinds, options.fault_rates, options.fault_spare)
     if options.faults is None and any(value is not None for value in refinements):
@@ -53,14 +29,21 @@ def check(parser: argparse.ArgumentParser, options: _FaultFlags) -> None:
         )
 
 
-def rates(options: _FaultFlags, default_kinds: Sequence[str]) -> dict[str, float | None]:
+def rates(options: FaultFlags, default_kinds: Sequence[str]) -> dict[str, float | None]:
     """Return the chosen faults, each with its chance, or with None for the default chance."""
     return {**dict.fromkeys(options.fault_kinds or default_kinds), **dict(options.fault_rates or ())}
 
 
-def spared(options: _FaultFlags) -> list[str]:
+def spared(options: FaultFlags) -> list[str]:
     """Return the clients that get no faults."""
     return list(_SPARED) if options.fault_spare is None else options.fault_spare
+
+
+def without_seed(argv: list[str]) -> list[str]:
+    """Return the arguments other than ``--faults``."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument("--faults", nargs="?")
+    return parser.parse_known_args(argv)[1]
 
 
 def _words(text: str) -> list[str]:
@@ -90,3 +73,6 @@ def _rates(text: str) -> list[tuple[str, float]]:
             raise invalid
         chances += [(kind, chance) for kind in _group(name)]
     return chances
+
+
+READERS: dict[str, Reader] = {"fault_kinds": _kinds, "fault_rates": _rates, "fault_spare": _words}

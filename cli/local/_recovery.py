@@ -1,15 +1,15 @@
-"""The flags and output of ``mk8s backup`` and ``mk8s store``."""
+"""The output of ``mk8s backup`` and ``mk8s store``."""
 
 from __future__ import annotations
 
-import argparse
 import os
 import signal
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from minik8s.cli.local.lifecycle import Parser, interrupt, parser_of, report
+from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.local.lifecycle import interrupt, report
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
@@ -17,7 +17,7 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import (
+    from minik8s.cli.options.commands import (
         BackupRestoreOptions,
         BackupSaveOptions,
         NameOptions,
@@ -29,49 +29,35 @@ _BYTES_PER_MEGABYTE = 1e6
 
 
 def save(argv: list[str]) -> int:
-    parser = parser_of("backup save", "Save a cluster's objects, volumes, keys and settings to a file.")
-    parser.add_argument("file", type=Path, metavar="FILE", help="the file to create, a gzipped tar archive")
-    return _run(_save, parser.parse_args(argv))
+    return _run(_save, "backup save", argv)
 
 
 def restore(argv: list[str]) -> int:
-    description = "Make a stopped cluster from a file that mk8s backup save wrote."
-    parser = Parser(prog="mk8s backup restore", description=description, allow_abbrev=False)
-    parser.add_argument("file", type=Path, metavar="FILE", help="the backup")
-    parser.add_argument("--name", help="name of the cluster to make (default: that of the saved one)")
-    parser.add_argument("--replace", action="store_true", help="stop a cluster of that name, and move it aside")
-    return _run(_restore, parser.parse_args(argv))
+    return _run(_restore, "backup restore", argv)
 
 
 def check(argv: list[str]) -> int:
-    description = "Name damaged members, corrupt objects and whatever stops writes. Exit with 0 only if there is none."
-    return _run(_check, parser_of("store check", description).parse_args(argv))
+    return _run(_check, "store check", argv)
 
 
 def repair(argv: list[str]) -> int:
-    parser = parser_of("store repair", "Replace store members that are damaged, or that the others went on without.")
-    description = "give this member's data to all; or the client URL of a member on another machine, to copy from"
-    parser.add_argument("--from", dest="source", default="", metavar="MEMBER", help=description)
-    return _run(_repair, parser.parse_args(argv))
+    return _run(_repair, "store repair", argv)
 
 
 def reset(argv: list[str]) -> int:
-    description = "After the store has lost its quorum for good, go on with this machine's data alone."
-    return _run(_reset, parser_of("store reset", description).parse_args(argv))
+    return _run(_reset, "store reset", argv)
 
 
 def compact(argv: list[str]) -> int:
-    description = "Drop the store's history, return its space, and lift the alarm of a full store. No object changes."
-    return _run(_compact, parser_of("store compact", description).parse_args(argv))
+    return _run(_compact, "store compact", argv)
 
 
 def delete(argv: list[str]) -> int:
-    parser = parser_of("store delete", "Delete corrupt objects from the store.")
-    parser.add_argument("keys", nargs="+", metavar="KEY", help="a key that mk8s store check names")
-    return _run(_delete, parser.parse_args(argv))
+    return _run(_delete, "store delete", argv)
 
 
-def _run(command: Callable[[Any], None], options: argparse.Namespace) -> int:
+def _run(command: Callable[[Any], None], name: str, argv: list[str]) -> int:
+    options = parser_for(name, file=Path).parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)  # so that partial files are removed
     if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
         signal.signal(signal.SIGHUP, interrupt)
@@ -158,8 +144,8 @@ def _compact(options: NameOptions) -> None:
 def _repair(options: StoreRepairOptions) -> None:
     from minik8s.cluster.operations import repair
 
-    home = _beside_data(options, "store repair", f"--from={options.source}")
-    repaired = repair.repair(home, Progress(), options.source)
+    home = _beside_data(options, "store repair", f"--from={options.from_}")
+    repaired = repair.repair(home, Progress(), options.from_)
     print(f"the store of cluster {home.name} {'is repaired' if repaired else 'has no damaged member'}")
 
 

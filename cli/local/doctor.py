@@ -8,7 +8,7 @@ import sys
 import textwrap
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local.lifecycle import Parser
+from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless
@@ -16,25 +16,17 @@ from minik8s.cluster.operations import lockouts, orphans, up
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
-from minik8s.cluster.state.spec import RUNTIMES, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import DoctorOptions
+    from minik8s.cli.options.commands import DoctorOptions
 
 
 def main(argv: list[str]) -> int:
     """Print the host checks. Return 1 if ``up`` would refuse, a cluster cannot write, or ``--strict`` has warnings."""
-    description = "Check which cluster features this machine supports, and print the command that fixes each problem."
-    parser = Parser(prog="mk8s doctor", description=description, allow_abbrev=False)
-    parser.add_argument("--runtime", choices=tuple(RUNTIMES), help="the runtime to check (default: native)")
-    parser.add_argument("--container-runtime-endpoint", default="", metavar="SOCKET", help="as for mk8s up")
-    parser.add_argument("--strict", action="store_true", help="exit with 1 for warnings, too")
-    parser.add_argument(
-        "--apparmor-profile", action="store_true", help="print a profile that allows user namespaces (Ubuntu 24.04)"
-    )
-    options: DoctorOptions = parser.parse_args(argv)
+    options: DoctorOptions = parser_for("doctor").parse_args(argv)
     if options.apparmor_profile:
         print(remedies.apparmor_profile(), end="")
         return 0

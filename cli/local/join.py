@@ -1,4 +1,4 @@
-"""The flags and output of ``mk8s join`` and ``mk8s token``. Upstream: ``kubeadm join`` and ``kubeadm token``."""
+"""The output of ``mk8s join`` and ``mk8s token``. Upstream: ``kubeadm join`` and ``kubeadm token``."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import joined_node
-from minik8s.cli.local.lifecycle import parser_of, seconds
+from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
@@ -18,7 +18,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
+    from minik8s.cli.options.commands import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
     from minik8s.cluster.state.spec import Settings
 
 _TOKEN_TTL = 24 * 3600.0
@@ -39,43 +39,7 @@ def _run_reporting_errors(command: Callable[[Any], None], options: object) -> in
 
 def join(argv: list[str]) -> int:
     """Run ``mk8s join``."""
-    description = (
-        "Join this machine to a cluster on another machine. Without an address, resume the node that joined earlier."
-    )
-    parser = parser_of("join", description, selection.DEFAULT)
-    parser.add_argument("server", nargs="?", metavar="ADDRESS:PORT", help="address of the cluster's API server")
-    parser.add_argument("--token", help="bootstrap token from mk8s token create")
-    parser.add_argument(
-        "--discovery-token-ca-cert-hash",
-        action="append",
-        default=[],
-        metavar="sha256:HASH",
-        help="expected hash of the cluster CA's public key",
-    )
-    parser.add_argument(
-        "--control-plane",
-        action="store_true",
-        help="also run the control plane, and a store member unless etcd is external",
-    )
-    parser.add_argument(
-        "--certificate-key", default="", metavar="KEY", help="with --control-plane: decrypts the CA keys"
-    )
-    parser.add_argument(
-        "--node-name", default=socket.gethostname().lower(), help="name of the node (default: the host name)"
-    )
-    parser.add_argument("--node-label", action="append", default=[], metavar="KEY=VALUE", help="label of the node")
-    parser.add_argument(
-        "--node-taint",
-        action="append",
-        default=[],
-        metavar="KEY[=VALUE]:EFFECT",
-        help="taint of the node, such as node-role.kubernetes.io/control-plane:NoSchedule",
-    )
-    parser.add_argument("--boot", action="store_true", help="start the node at every system boot (systemd)")
-    parser.add_argument(
-        "--timeout", type=seconds, default=120.0, metavar="DURATION", help="how long to wait (default: 2m)"
-    )
-
+    parser = parser_for("join")
     options: JoinFlags = parser.parse_args(argv)
     if options.server and not (options.token and options.discovery_token_ca_cert_hash):
         parser.error("--token and --discovery-token-ca-cert-hash are both required, to authenticate the cluster")
@@ -95,9 +59,8 @@ def _join(options: JoinFlags) -> None:
         boot.possible()
     if options.server and options.token:
         pins = options.discovery_token_ca_cert_hash
-        requested = joining.JoinOptions(
-            options.name, options.server, options.token, pins, options.node_name, options.timeout
-        )
+        node_name = socket.gethostname().lower() if options.node_name is None else options.node_name
+        requested = joining.JoinOptions(options.name, options.server, options.token, pins, node_name, options.timeout)
         requested.certificate_key = options.certificate_key
         requested.labels = options.node_label
         requested.taints = options.node_taint
@@ -138,20 +101,7 @@ def _control_plane(home: Home) -> Spec:
 
 def create(argv: list[str]) -> int:
     """Run ``mk8s token create``."""
-    parser = parser_of("token create", "Create a bootstrap token, and open the cluster to joining machines.")
-    parser.add_argument("token", nargs="?", help="the token, such as abcdef.0123456789abcdef (default: a random one)")
-    parser.add_argument("--ttl", type=seconds, metavar="DURATION", help="token lifetime (default: 24h; 0: unlimited)")
-    parser.add_argument("--description", default="", help="note on the token's purpose")
-    parser.add_argument(
-        "--control-plane", action="store_true", help="for a control plane machine; valid for two hours by default"
-    )
-    parser.add_argument(
-        "--wireguard",
-        action="store_true",
-        help="use WireGuard between this machine and those that join from now on, which may then be behind NAT",
-    )
-    parser.add_argument("--print-join-command", action="store_true", help="print the full mk8s join command")
-    return _run_reporting_errors(_create, parser.parse_args(argv))
+    return _run_reporting_errors(_create, parser_for("token create").parse_args(argv))
 
 
 def _create(options: TokenCreateOptions) -> None:
@@ -203,9 +153,7 @@ def _create(options: TokenCreateOptions) -> None:
 
 
 def list_(argv: list[str]) -> int:
-    return _run_reporting_errors(
-        _list, parser_of("token list", "List the bootstrap tokens of a cluster.").parse_args(argv)
-    )
+    return _run_reporting_errors(_list, parser_for("token list").parse_args(argv))
 
 
 def _list(options: NameOptions) -> None:
@@ -219,9 +167,7 @@ def _list(options: NameOptions) -> None:
 
 
 def delete(argv: list[str]) -> int:
-    parser = parser_of("token delete", "Revoke a bootstrap token. Machines that joined with it stay in the cluster.")
-    parser.add_argument("token", help="the token, or its ID (the part before the dot)")
-    return _run_reporting_errors(_delete, parser.parse_args(argv))
+    return _run_reporting_errors(_delete, parser_for("token delete").parse_args(argv))
 
 
 def _delete(options: TokenDeleteOptions) -> None:

@@ -18,7 +18,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import UpFlags
+    from minik8s.cli.options.commands import UpFlags
 
 
 #: The default wait for the node, in seconds. It is long because the control plane's machine may be booting too.

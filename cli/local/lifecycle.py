@@ -1,4 +1,4 @@
-"""The flags and output of ``mk8s up``, ``down`` and ``status``."""
+"""The output of ``mk8s up``, ``down`` and ``status``."""
 
 from __future__ import annotations
 
@@ -10,42 +10,17 @@ import time
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from minik8s.cli.local import hollow, sudo
-from minik8s.cli.util._helpparser import HelpParser
+from minik8s.cli.local.arguments import Reader, parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import ClusterFlags, DownOptions, StatusOptions, UpFlags
+    from minik8s.cli.options.commands import ClusterFlags, DownOptions, StatusOptions, UpFlags
     from minik8s.cluster.operations.status import Status
     from minik8s.cluster.operations.up import Result, UpOptions
     from minik8s.cluster.state.spec import Settings
-
-
-class Parser(HelpParser):
-    """An argument parser that fails like the other commands, with one ``error:`` line and exit code 1."""
-
-    def error(self, message: str) -> NoReturn:
-        print(f"error: {message} (see: {self.prog} --help)", file=sys.stderr)
-        raise SystemExit(1)
-
-
-def parser_of(command: str, description: str, name: str | None = None) -> Parser:
-    """Create a command's parser with the ``--name`` flag. ``name`` is its default; None selects the running cluster."""
-    parser = Parser(prog=f"mk8s {command}", description=description, allow_abbrev=False)
-    parser.add_argument("--name", default=name, help=f"name of the cluster (default: {name or 'the running one'})")
-    return parser
-
-
-def seconds(text: str) -> float:
-    """Parse a flag's value that is a duration or a plain number of seconds."""
-    from minik8s.componentbase.flags import duration
-
-    try:
-        return float(text) if text.replace(".", "", 1).isdigit() else duration(text)
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(str(error)) from None
 
 
 # -- up -------------------------------------------------------------------------------------------------------------
@@ -53,25 +28,9 @@ def seconds(text: str) -> float:
 
 def up(argv: list[str]) -> int:
     """Run ``mk8s up``."""
-    description = "Create, resume or extend a cluster, and wait until it is ready."
-    parser = parser_of("up", description, selection.DEFAULT)
-    parser.epilog = "Examples:\n  mk8s up -f examples/01-hello.yaml\n  mk8s up --name big --nodes 3 --etcd 3"
-    parser.set_defaults(name=None)  # an explicit --name, even "default", overrides the name in --config
-    parser.add_argument(
-        "--listen",
-        action="append",
-        default=[],
-        metavar="HOST",
-        help="host name or address for remote access to the API server",
-    )
-    parser.add_argument(
-        "--publish-services",
-        action=argparse.BooleanOptionalAction,
-        help="let Ingresses, LoadBalancer Services and NodePorts answer at every machine's own address; needs --listen",
-    )
-    parser.add_argument("--boot", action="store_true", help="start the cluster at every system boot (systemd)")
-    parser.add_argument("--merge-kubeconfig", action="store_true", help="also add the cluster to your own kubeconfig")
-    options: UpFlags = parse_up(parser, argv)
+    parser = parser_for("up", **CLUSTER_READERS)
+    options: UpFlags = parser.parse_args(argv)
+    check_cluster_flags(parser, options)
     # An `up` that is terminated, or whose terminal closes, cleans up just like an interrupted one.
     signal.signal(signal.SIGTERM, interrupt)
     if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
@@ -103,10 +62,8 @@ def report(error: Exception) -> int:
     return 1
 
 
-def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
-    """Add the flags that ``up`` and ``with`` share to the parser, then parse and validate ``argv``."""
-    _add_cluster_flags(parser)
-    options = parser.parse_args(argv)
+def check_cluster_flags(parser: argparse.ArgumentParser, options: ClusterFlags) -> None:
+    """Exit with a usage error if the flags that ``up`` and ``with`` share do not fit together."""
     has_etcd_files = options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile
     if has_etcd_files and not isinstance(options.etcd, str):
         parser.error(
@@ -116,86 +73,15 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
         is_file = manifest != "-" and "://" not in manifest
         if is_file and not os.path.exists(manifest):
             parser.error(f"-f {manifest}: there is no such file")
-    return options
-
-
-def _add_cluster_flags(parser: Parser) -> None:
-    parser.add_argument("--nodes", type=int, metavar="N", help="number of nodes (default: 1; 0: control plane only)")
-    hollow.add_flags(parser)
-    parser.add_argument(
-        "--etcd",
-        type=_parse_etcd,
-        metavar="N|URLS",
-        help="number of store members (1, 3, 5 or 7; default: 1), or external etcd URLs: https://10.0.0.5:2379,...",
-    )
-    for kind, description in (
-        ("ca", "CA of the external etcd"),
-        ("cert", "client certificate for it"),
-        ("key", "key of that certificate"),
-    ):
-        parser.add_argument(f"--etcd-{kind}file", metavar="FILE", help=description)
-    parser.add_argument("--apiservers", type=int, metavar="N", help="number of API servers (default: 1)")
-    parser.add_argument(
-        "--runtime", choices=("native", "docker", "containerd"), help="container runtime (default: native)"
-    )
-    parser.add_argument(
-        "--container-runtime-endpoint",
-        metavar="SOCKET",
-        help="use an existing containerd, such as unix:///run/containerd/containerd.sock (default: start one)",
-    )
-    parser.add_argument(
-        "--provider",
-        choices=("supervisor", "compose"),
-        help="what runs the components (default: supervisor; for up, compose where only Docker can run pods)",
-    )
-    parser.add_argument(
-        "--layout",
-        choices=("kubeadm",),
-        help="give each node its own files, and run the control plane, the proxy and DNS in pods",
-    )
-    parser.add_argument(
-        "--upstream",
-        action="append",
-        default=[],
-        metavar="COMPONENT=PATH",
-        help="run this upstream binary as apiserver, scheduler, controllers, kubelet or proxy, or on one node as "
-        "kubelet-NODE or proxy-NODE; an empty PATH selects minik8s's own again",
-    )
-    parser.add_argument(
-        "--kubernetes-version",
-        metavar="VERSION",
-        help="download upstream's control plane of this version, such as 1.33 or v1.33.4, and run it with our nodes",
-    )
-    parser.add_argument("--subnet", metavar="CIDR", help="the /16 of nodes and pods (default: 10.64.0.0/16 if free)")
-    parser.add_argument("--api-port", type=int, metavar="PORT", help="port of the API server (default: 6443 if free)")
-    parser.add_argument(
-        "-f",
-        "--filename",
-        action="append",
-        default=[],
-        metavar="MANIFEST",
-        help="apply this manifest once the cluster is ready",
-    )
-    parser.add_argument(
-        "--config",
-        metavar="FILE",
-        help="cluster configuration file (-: standard input); see docs/user/configuration.md",
-    )
-    parser.add_argument(
-        "--timeout",
-        type=seconds,
-        metavar="DURATION",
-        help="how long to wait (default, or 0: until there has been no progress for 2m)",
-    )
-    parser.add_argument(
-        "--no-wait", dest="wait", action="store_false", help="do not wait for the workloads of -f to start"
-    )
 
 
 def _parse_etcd(text: str) -> int | str:
     if "://" not in text and not text.isdecimal():
         raise argparse.ArgumentTypeError(f"{text!r}: expected a number, or a URL such as https://10.0.0.5:2379")
     return text if "://" in text else int(text)
+
+
+CLUSTER_READERS: dict[str, Reader] = {"etcd": _parse_etcd, **hollow.READERS}
 
 
 def up_options(options: ClusterFlags) -> UpOptions:
@@ -347,22 +233,7 @@ def _print_next_steps(result: Result, *, merged: bool) -> None:
 
 def down(argv: list[str]) -> int:
     """Run ``mk8s down``."""
-    description = (
-        "Stop a cluster and undo its changes to this machine. Its data is kept. "
-        "A machine that joined also leaves the cluster, and its data is set aside."
-    )
-    parser = parser_of("down", description)
-    group = parser.add_mutually_exclusive_group()
-    group.add_argument("--purge", action="store_true", help="also delete its data, certificates and logs")
-    group.add_argument("--keep-data", action="store_true", help="only stop, also on a joined machine: up resumes it")
-    parser.add_argument("--keep-boot", action="store_true", help="keep the boot unit that up --boot installed")
-    parser.add_argument(
-        "--grace-period",
-        type=seconds,
-        metavar="DURATION",
-        help="the most time that pods get to stop; 0 kills them at once (default: 30s, with --purge 0)",
-    )
-    options: DownOptions = parser.parse_args(argv)
+    options: DownOptions = parser_for("down", exclusive=("purge", "keep-data")).parse_args(argv)
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cli.local import joined_node, up_config
@@ -436,11 +307,7 @@ def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
 
 def status(argv: list[str]) -> int:
     """Run ``mk8s status``."""
-    parser = parser_of(
-        "status", "Show every process and node of a cluster. The exit code is 0 only if all are healthy."
-    )
-    parser.add_argument("-o", "--output", choices=("json",), help="machine-readable output format")
-    options: StatusOptions = parser.parse_args(argv)
+    options: StatusOptions = parser_for("status").parse_args(argv)
     from minik8s.cluster.operations.status import status as collect
 
     try:

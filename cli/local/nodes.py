@@ -1,4 +1,4 @@
-"""The flags and output of ``mk8s node add``, ``node remove`` and ``node shell``."""
+"""The output of ``mk8s node add``, ``node remove`` and ``node shell``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from minik8s.cli.local.lifecycle import parser_of
+from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import membership
 from minik8s.cluster.planning import machine
@@ -18,38 +18,24 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import NameOptions, NodeRemoveOptions, NodeShellOptions
+    from minik8s.cli.options.commands import NameOptions, NodeRemoveOptions, NodeShellOptions
 
 
 def add(argv: list[str]) -> int:
-    parser = parser_of("node add", "Add a node on this machine to a running cluster, and wait until it is Ready.")
-    return _run_reporting_errors(_add, parser.parse_args(argv))
+    return _run_reporting_errors(_add, parser_for("node add").parse_args(argv))
 
 
 def remove(argv: list[str]) -> int:
-    description = (
-        "Drain a node, remove it from the running cluster, and delete its data from this machine. "
-        "Given a node of a lost machine, remove that machine, with its store members and its other nodes."
-    )
-    parser = parser_of("node remove", description)
-    parser.add_argument("node", metavar="NODE")
-    parser.add_argument("--force", action="store_true", help="remove it even if it holds volumes, whose data is lost")
-    parser.add_argument(
-        "--timeout", default="2m", metavar="DURATION", help="how long to wait for the drain (default: 2m)"
-    )
-    return _run_reporting_errors(_remove, parser.parse_args(argv))
+    return _run_reporting_errors(_remove, parser_for("node remove").parse_args(argv))
 
 
 def shell(argv: list[str]) -> int:
-    parser = parser_of("node shell", "Open a shell, or run COMMAND, in the network and file system of a node.")
-    parser.usage = "mk8s node shell NODE [flags] [-- COMMAND [ARGUMENT...]]"
-    parser.add_argument("node", metavar="NODE")
     dash = argv.index("--") if "--" in argv else len(argv)
 
     def enter(home: Home, options: NodeShellOptions) -> int:
         return membership.enter(home, options.node.removeprefix("node/"), argv[dash + 1 :])
 
-    return _run_reporting_errors(enter, parser.parse_args(argv[:dash]))
+    return _run_reporting_errors(enter, parser_for("node shell").parse_args(argv[:dash]))
 
 
 def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOptions) -> int:

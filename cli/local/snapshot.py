@@ -1,4 +1,4 @@
-"""The flags and output of ``mk8s snapshot save``, ``restore``, ``ls`` and ``rm``."""
+"""The output of ``mk8s snapshot save``, ``restore``, ``ls`` and ``rm``."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local.lifecycle import parser_of
+from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
@@ -14,38 +14,28 @@ from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import SnapshotRestoreOptions
+    from minik8s.cli.options.commands import SnapshotRestoreOptions
 
 
 def save(argv: list[str]) -> int:
-    return _run("save", "Save all API objects of a running cluster to a snapshot.", argv)
+    return _run("save", argv)
 
 
 def restore(argv: list[str]) -> int:
-    description = (
-        "Restore all API objects from a snapshot, also into a stopped or damaged cluster. Deleted pods start again "
-        "shortly; volume contents are not restored."
-    )
-    return _run("restore", description, argv)
+    return _run("restore", argv)
 
 
 def rm(argv: list[str]) -> int:
-    return _run("rm", "Delete a snapshot.", argv)
+    return _run("rm", argv)
 
 
 def ls(argv: list[str]) -> int:
-    return _run("ls", "List the snapshots of a cluster, one per line.", argv)
+    return _run("ls", argv)
 
 
-def _run(verb: str, description: str, argv: list[str]) -> int:
+def _run(verb: str, argv: list[str]) -> int:
     """Parse the arguments of the subcommand ``verb``, run it, and return its exit code."""
-    parser = parser_of(f"snapshot {verb}", description)
-    if verb != "ls":
-        parser.add_argument("snapshot", metavar="NAME", help="name of the snapshot")
-    if verb == "restore":
-        about_key = "restore only this key of the store, such as that of a corrupt object; may be repeated"
-        parser.add_argument("--key", action="append", default=[], help=about_key)
-    options: SnapshotRestoreOptions = parser.parse_args(argv)
+    options: SnapshotRestoreOptions = parser_for(f"snapshot {verb}").parse_args(argv)
     try:
         home = Home(selection.cluster(options.name))
         if (code := provider_of(home).run_beside_data(["snapshot", verb, f"--name={home.name}", *argv])) is not None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import contextlib
 import os
@@ -13,13 +12,14 @@ import subprocess
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local import _faultflags
-from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, up_options
+from minik8s.cli.local import _faultflags, lifecycle
+from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, report, up_options
 from minik8s.cluster.operations import temporary
 from minik8s.cluster.progress import Progress
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import WithFlags
+    from minik8s.cli.options.commands import WithFlags
 
 
 #: The signals that are forwarded to the command.
@@ -31,29 +31,17 @@ _LISTED_FAULTS = 60
 
 def main(argv: list[str]) -> int:
     """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to stderr."""
-    description = (
-        "Start a cluster, run COMMAND with KUBECONFIG set to it, remove the cluster, and exit with the command's exit "
-        "code."
-    )
-    usage = "mk8s with [flags] -- COMMAND [ARGUMENT...]"
-    parser = Parser(prog="mk8s with", usage=usage, description=description, allow_abbrev=False)
+    parser = parser_for("with", faults=int, **lifecycle.CLUSTER_READERS, **_faultflags.READERS)
     parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
-    parser.add_argument(
-        "--faults",
-        nargs="?",
-        type=int,
-        const=int.from_bytes(os.urandom(3)),
-        metavar="SEED",
-        help="disturb the command's requests and watches with random faults that a real cluster can produce",
-    )
-    _faultflags.add(parser, default_kinds="all")
-
     dash = argv.index("--") if "--" in argv else len(argv)
     command = argv[dash + 1 :]
     if not command and not {"-h", "--help"} & {*argv}:
         parser.error("a command is required after --")
-    options: WithFlags = parse_up(parser, argv[:dash])
+    options: WithFlags = parser.parse_args(argv[:dash])
+    lifecycle.check_cluster_flags(parser, options)
     _faultflags.check(parser, options)
+    if options.faults is True:
+        options.faults = int.from_bytes(os.urandom(3))
     if shutil.which(command[0]) is None:
         print(f"error: {command[0]}: there is no such command", file=sys.stderr)
         return _NOT_FOUND
@@ -118,10 +106,8 @@ def _run_with_faults(
         elif code:
             lines += ["The latest:", *map(str, faults[-_LISTED_FAULTS:])]
     if code:
-        parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-        parser.add_argument("--faults", nargs="?")
         program = os.environ.get("MK8S_COMMAND", "mk8s")
-        repeat = shlex.join([program, "with", f"--faults={seed}", *parser.parse_known_args(flags)[1], "--", *command])
+        repeat = shlex.join([program, "with", f"--faults={seed}", *_faultflags.without_seed(flags), "--", *command])
         lines.append(f"To repeat: {repeat}")
     print("\n".join(lines), file=sys.stderr)
     return code

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from minik8s.cluster.state import selection
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import ClusterFlags
+    from minik8s.cli.options.commands import ClusterFlags
     from minik8s.cluster.operations.up import Result, UpOptions
     from minik8s.cluster.progress import Progress
     from minik8s.cluster.state.home import Home

@@ -1,4 +1,4 @@
-"""The flags and output of ``mk8s upgrade``."""
+"""The output of ``mk8s upgrade``."""
 
 from __future__ import annotations
 
@@ -7,32 +7,20 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.release import BUILD
-from minik8s.cli.local.lifecycle import interrupt, parser_of, seconds, update_hub
+from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.local.lifecycle import interrupt, update_hub
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.local import UpgradeOptions
+    from minik8s.cli.options.commands import UpgradeOptions
 
 
 def main(argv: list[str]) -> int:
     """Run ``mk8s upgrade``."""
-    description = (
-        "Upgrade a running cluster to this version of minik8s, one process at a time. Pods keep running and the API "
-        "stays available. Run it with the new version's mk8s, or with the old one's to roll back. Run it on every "
-        "machine of the cluster."
-    )
-    parser = parser_of("upgrade", description)
-    parser.add_argument(
-        "--timeout",
-        type=seconds,
-        default=120.0,
-        metavar="DURATION",
-        help="how long to wait for each process (default: 2m)",
-    )
-    options: UpgradeOptions = parser.parse_args(argv)
+    options: UpgradeOptions = parser_for("upgrade").parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)
     from minik8s.cluster.operations.upgrade import upgrade
 

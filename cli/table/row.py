@@ -9,9 +9,12 @@ class Command(NamedTuple):
     - ``function`` locates the implementation as ``module:name`` below :mod:`minik8s.cli`. It is an ``async (session,
       options) -> exit code``, or empty for a command that only groups subcommands.
     - ``usage`` follows the name in the help, and also tells shell completion what to offer.
-    - ``flags`` declares one flag per line. If it is None, the function takes the raw arguments and parses them
-      itself.
+    - ``flags`` declares one flag per line. It is None for a command that stands in for another program.
     - ``flag_error_code`` is the exit code for flags that cannot be parsed.
+
+    A command that kubectl's rules do not bind has a ``description``, which opens its help, and may have an
+    ``argument``, which is declared like a flag without the dashes. Its function is an ``(arguments) -> exit code``
+    and calls :func:`cli.local.arguments.parser_for`.
     """
 
     name: str
@@ -21,6 +24,13 @@ class Command(NamedTuple):
     flags: str | None = ""
     examples: str = ""
     flag_error_code: int = 1
+    description: str = ""
+    argument: str = ""
+
+    @property
+    def takes_argv(self) -> bool:
+        """Whether the function takes the raw arguments, and none of the global flags."""
+        return self.flags is None or bool(self.description)
 
 
 #: The global flags, which every command that talks to a server takes.

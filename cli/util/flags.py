@@ -3,13 +3,17 @@
 A flag is declared by one line of the command table, which is also its help: ``-o, --output='': output format``. The
 default gives the type: ``false`` is a boolean (``--flag`` alone sets it), ``0`` an integer, ``0s`` a duration
 (parsed to seconds), ``''`` a string, ``[]`` a repeatable string, and ``[,]`` a repeatable, comma-separated list.
+
+A local command's flag may have the default ``None``, and a placeholder for the help: ``--nodes=None <N>: how many``.
+``<N>`` and ``<PORT>`` are integers, ``<DURATION>`` is seconds, and ``<BOOLEAN>`` adds a ``--no-`` form. ``<a|b>`` lists
+the choices, in lower case. ``<X,...>`` is a list. ``<[X]>`` may be left out, which gives True.
 """
 
 import re
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-_LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?): +(.*)")
+_LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?)(?: <(\S+)>)?:(?: +|$)(.*)")
 #: The values that these flags take when given without one.
 _IMPLIED_VALUES = {"dry-run": "unchanged", "cascade": "background", "validate": "strict"}
 _BOOLEANS = dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True)
@@ -21,12 +25,13 @@ class FlagError(Exception):
 
 
 class Flag(NamedTuple):
-    """The declaration of one flag. ``default`` is unparsed, as written in the command table."""
+    """The declaration of one flag. ``default`` is unparsed, as in the command table; ``value`` is the placeholder."""
 
     name: str
     short: str
     default: str
     help: str
+    value: str = ""
 
     @property
     def attribute(self) -> str:
@@ -42,6 +47,8 @@ class Flag(NamedTuple):
         """Return the flag's default as a Python value."""
         if self.default in ("true", "false"):
             return self.default == "true"
+        if self.default == "None":
+            return None
         if self.default in ("[]", "[,]"):
             return []
         if self.default[:1] == "'":
@@ -129,8 +136,8 @@ def flags_of(lines: str) -> list[Flag]:
         match = _LINE.fullmatch(line)
         if match is None:
             raise ValueError(f"no flag: {line!r}")
-        short, name, default, description = match.groups("")
-        flags.append(Flag(name, short, default, description))
+        short, name, default, value, description = match.groups("")
+        flags.append(Flag(name, short, default, description, value))
     return flags
 
 

@@ -17,7 +17,7 @@ from tests.cli.conftest import HAS_KUBECTL_1_33, KUBECTL, NEEDS_KNOWN_KUBECTL
 from tests.conftest import REPOSITORY
 from tests.docs import reference
 
-OURS = [command for command in COMMANDS.values() if command.flags is not None]
+OURS = [command for command in COMMANDS.values() if not command.takes_argv]
 
 
 @pytest.mark.parametrize(

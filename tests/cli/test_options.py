@@ -1,6 +1,5 @@
-"""Checks the Protocols in ``cli.options`` against the command table and the argparse parsers."""
+"""Checks the Protocols in ``cli.options`` against the command table and the parsers."""
 
-import argparse
 import re
 import subprocess
 import sys
@@ -10,35 +9,12 @@ from pathlib import Path
 import pytest
 
 from minik8s.cli import root
-from minik8s.cli.options import commands, local, shared
+from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.options import commands, shared
 from minik8s.cli.table import COMMANDS, CONNECTION
 from minik8s.cli.util.flags import Options, flags_of
 
-ARGPARSE_COMMANDS = {
-    "up": local.UpFlags,
-    "with": local.WithFlags,
-    "down": local.DownOptions,
-    "status": local.StatusOptions,
-    "upgrade": local.UpgradeOptions,
-    "doctor": local.DoctorOptions,
-    "envtest": local.EnvtestOptions,
-    "join": local.JoinFlags,
-    "node add": local.NameOptions,
-    "node remove": local.NodeRemoveOptions,
-    "node shell": local.NodeShellOptions,
-    "snapshot ls": local.NameOptions,
-    **{f"snapshot {verb}": local.SnapshotOptions for verb in ("save", "rm")},
-    "snapshot restore": local.SnapshotRestoreOptions,
-    "backup save": local.BackupSaveOptions,
-    "backup restore": local.BackupRestoreOptions,
-    **{f"store {verb}": local.NameOptions for verb in ("check", "compact", "reset")},
-    "store repair": local.StoreRepairOptions,
-    "store delete": local.StoreDeleteOptions,
-    "token create": local.TokenCreateOptions,
-    "token list": local.NameOptions,
-    "token delete": local.TokenDeleteOptions,
-}
-PROTOCOLS = [value for module in (local, shared) for value in vars(module).values() if isinstance(value, type)]
+PROTOCOLS = [value for value in vars(shared).values() if isinstance(value, type)]
 
 
 def declared_flags(protocol):
@@ -84,24 +60,32 @@ def test_global_options_declare_exactly_the_global_flags():
 
 
 @pytest.mark.parametrize(
-    "name", [c.name for c in COMMANDS.values() if c.flags is None and c.name not in ("test", "kind")]
+    ("name", "argv", "protocol"),
+    [
+        ("up", "--nodes 3 --timeout 1m --no-publish-services --no-wait -f a --runtime docker", "UpFlags"),
+        ("node remove", "node-1 --timeout 1m", "NodeRemoveOptions"),
+        ("store delete", "a b", "StoreDeleteOptions"),
+        ("join", "", "JoinFlags"),
+    ],
 )
-def test_argparse_protocol_declares_exactly_the_parsers_arguments(name, monkeypatch):
-    parsed = set()
+def test_a_local_commands_type_describes_what_its_parser_returns(name, argv, protocol):
+    parsed = vars(parser_for(name).parse_args(argv.split()))
+    hints = typing.get_type_hints(getattr(commands, protocol))
+    assert hints.keys() == parsed.keys()
+    for field, hint in hints.items():
+        assert hint is typing.Any or isinstance(parsed[field], list if hint == list[str] else hint), field
 
-    def record(parser, arguments):
-        parsed.update(parser._defaults, (action.dest for action in parser._actions))
-        raise SystemExit
 
-    monkeypatch.setattr(argparse.ArgumentParser, "parse_args", record)
-    with pytest.raises(SystemExit):
-        root.run(name, ["--help"])
-    assert set(typing.get_type_hints(ARGPARSE_COMMANDS[name])) == parsed - {"help"}
+def test_help_and_completion_offer_a_local_commands_own_flags(capsys):
+    root.run("", ["__complete", "down", "--k"])
+    assert re.findall(r"(?m)^\S+", capsys.readouterr().out) == ["--keep-boot", "--keep-data"]
+    root.run("", ["help", "down"])
+    assert capsys.readouterr().out == parser_for("down").format_help()
 
 
 def test_optional_flags_read_with_getattr_exist_in_some_protocol():
     known = {name for protocol in PROTOCOLS for name in getattr(protocol, "__annotations__", ())}
-    known.update(*commands._option_types().values())
+    known.update(*commands._option_types().values(), *commands._local_types().values())
     for file in Path(root.__file__).parent.rglob("*.py"):
         assert set(re.findall(r'(?:get|has)attr\((?:session\.)?options, "(\w+)"', file.read_text())) <= known, file
 

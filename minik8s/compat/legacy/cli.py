@@ -5,6 +5,7 @@ Functions that change an object do so in place. Invalid input raises ``kustomize
 
 from __future__ import annotations
 
+import argparse
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -16,6 +17,8 @@ from minik8s.cli.kustomize import generators, nodes, ordering, references, spec,
 from minik8s.cli.kustomize.config import DEFAULT
 from minik8s.cli.kustomize.fieldspecs import FieldSpec, update
 from minik8s.cli.kustomize.resources import Resource, ResourceId
+from minik8s.cli.local import arguments, hollow, lifecycle
+from minik8s.cli.table.cluster import CLUSTER
 from minik8s.cli.util.clientconfig import _identity_flags
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.formats.reader import Document
@@ -110,3 +113,23 @@ class Item:
     @property
     def name(self) -> str:
         return str(self.obj["metadata"]["name"])
+
+
+def parser_of(command: str, description: str, name: str | None = None) -> arguments.Parser:
+    """Create a command's parser with the ``--name`` flag. ``name`` is its default; None selects the running cluster."""
+    parser = arguments.Parser(prog=f"mk8s {command}", description=description, allow_abbrev=False)
+    parser.add_argument("--name", default=name, help=f"name of the cluster (default: {name or 'the running one'})")
+    return parser
+
+
+def parse_up(parser: arguments.Parser, argv: list[str]) -> argparse.Namespace:
+    """Add the flags that ``up`` and ``with`` share to the parser, then parse and validate ``argv``."""
+    arguments.add_flags(parser, CLUSTER, lifecycle.CLUSTER_READERS)
+    options = parser.parse_args(argv)
+    lifecycle.check_cluster_flags(parser, options)
+    return options
+
+
+def add_hollow_flags(parser: argparse.ArgumentParser) -> None:
+    lines = [line for line in CLUSTER.splitlines() if line.lstrip().startswith("--hollow-")]
+    arguments.add_flags(parser, "\n".join(lines), hollow.READERS)
