@@ -188,7 +188,8 @@ def _remove_directory(path: Path) -> None:
 def _needs_provisioning(claim: Object) -> bool:
     if claim["spec"].get("volumeName") or meta.is_deleting(claim):
         return False
-    return meta.annotations(claim).get(PROVISIONER_ANNOTATIONS[0]) == PROVISIONER
+    # Upstream's controller manager before 1.23 writes only the beta annotation.
+    return any(meta.annotations(claim).get(name) == PROVISIONER for name in PROVISIONER_ANNOTATIONS)
 
 
 def validate_volume_path(path: str, name: str) -> str:

@@ -71,8 +71,9 @@ class Cluster:
         self.volumes[meta.name(made)] = {**made, "status": {"phase": "Pending"}}
 
 
-async def test_provisioner_killed_at_any_point_creates_exactly_one_volume() -> None:
-    about = {volumes.SELECTED_NODE: "node-1", PROVISIONER_ANNOTATIONS[0]: PROVISIONER}
+@pytest.mark.parametrize("annotation", PROVISIONER_ANNOTATIONS)
+async def test_provisioner_killed_at_any_point_creates_exactly_one_volume(annotation: str) -> None:
+    about = {volumes.SELECTED_NODE: "node-1", annotation: PROVISIONER}
     cluster = Cluster(claim(storageClassName="standard", annotations=about))
     cluster.cut = True
     with pytest.raises(ConnectionResetError):
