@@ -12,7 +12,7 @@ inputs:
   registry_name: {description: The registry's host name, default: kind-registry}
   registry_port: {description: The registry's port, default: "5000"}
   registry_enable_delete: {description: Let clients delete from the registry, default: "false"}
-  version: {description: No effect; there is one kind command, default: ""}
+  version: {description: The release of kind that the kind command reports, default: ""}
   wait: {description: No effect; the action always waits until the nodes are Ready, default: ""}
   verbosity: {description: No effect, default: ""}
   cloud_provider: {description: No effect; LoadBalancer Services always get addresses, default: ""}

@@ -17,6 +17,7 @@ from minik8s.cli.util.flags import Options
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import releases
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import root
 
 #: Command -> its Ubuntu package.
 PACKAGES = {"newuidmap": "uidmap", "iptables": "iptables"}
@@ -30,11 +31,9 @@ def run(_: Options) -> list[str]:
         raise ClusterError("this command is a step of action.yml; elsewhere, use: mk8s kind install")
     inputs = json.loads(os.environ["INPUTS"])
     prepare_machine()
-    _append("GITHUB_PATH", *commands.install(Options()))
+    _install_kind(inputs["version"])
     if inputs["kubectl_version"] or not shutil.which("kubectl"):
         _install_kubectl(inputs["kubectl_version"] or VERSION)
-    if inputs["version"]:
-        print("version has no effect: this is minik8s, and only a node image selects another Kubernetes")
     if inputs["install_only"] not in ("", "false"):
         return []
     registry = start_registry(inputs) if inputs["registry"] == "true" else ""
@@ -57,6 +56,18 @@ def prepare_machine() -> None:
         setting = PROC_SYS / name.replace(".", "/")
         if setting.exists() and setting.read_text().strip() != "0":
             _as_root("sysctl", "-w", f"{name}=0")
+
+
+def _install_kind(release: str) -> None:
+    """Put our command on the PATH of later steps, and into ``KIND``, which overrides the default of many Makefiles."""
+    if release and not commands.is_kind_release(release):
+        print(f"version {release!r} has no effect: it is no release of kind, such as v{commands.KIND_VERSION}")
+        release = ""
+    program = commands.write_program(root() / ".kind", "kind", release)
+    os.environ[commands.PINNED] = release
+    _append("GITHUB_PATH", str(program.parent))
+    if "GITHUB_ENV" in os.environ and "KIND" not in os.environ:
+        _append("GITHUB_ENV", f"KIND={program}")
 
 
 def _install_kubectl(version: str) -> None:

@@ -1,6 +1,7 @@
 """kind's commands. Each returns its lines for standard output; what it prints goes to standard error."""
 
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -21,6 +22,10 @@ from minik8s.componentbase.host import statefile
 
 #: The release of kind whose command line this is.
 KIND_VERSION = "0.31.0"
+#: Names the release of kind that a project has pinned, and that this command then stands for.
+PINNED = "MK8S_KIND_VERSION"
+_KIND_RELEASE = re.compile(r"v?\d+\.\d+\.\d+", re.ASCII)
+_KUBERNETES_RELEASE = re.compile(r"v?1\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?", re.ASCII)
 MK8S = (sys.executable, "-P", "-m", "minik8s.cli")
 _HEADER = b"#!/bin/sh\n# This is minik8s. Written by mk8s kind install.\n"
 
@@ -28,7 +33,7 @@ _HEADER = b"#!/bin/sh\n# This is minik8s. Written by mk8s kind install.\n"
 def create_cluster(options: Options, registry: str = "") -> list[str]:
     from minik8s.cluster.operations.kind import KindCluster  # only this command needs pydantic
 
-    cluster = KindCluster(options.config, _name(options, default=""), options.image)
+    cluster = KindCluster(options.config, _name(options, default=""), options.image, os.environ.get(PINNED, ""))
     if cluster.manifests:
         raise ClusterError("manifests is no field of kind's: apply them with kubectl, or use mk8s up --config")
     contexts.check_free(cluster.name, options.kubeconfig)
@@ -121,25 +126,63 @@ def export_logs(options: Options) -> list[str]:
     return [directory]
 
 
+def build_node_image(options: Options) -> list[str]:
+    """Succeed for a release: ``create`` needs only to know which one an image stands for."""
+    source = options.words[0] if options.words else ""
+    if options.type not in ("", "release") or os.path.exists(source) or not _KUBERNETES_RELEASE.fullmatch(source):
+        raise ClusterError(
+            "minik8s's nodes are not containers, so it builds no image from a source tree, an archive or a CI build: "
+            "name a release, such as v1.34.3, or run your own binaries with mk8s up --upstream"
+        )
+    from minik8s.cluster.operations.kind import name_image
+
+    release = f"v{source.removeprefix('v')}"
+    name_image(options.image, release)
+    print(f"Nothing needs building: create cluster --image {options.image} runs Kubernetes {release}.")
+    return []
+
+
+def kind_version() -> str:
+    """Return the release of kind that this command stands for."""
+    return os.environ.get(PINNED, "").removeprefix("v") or KIND_VERSION
+
+
 def version(options: Options) -> list[str]:
-    return [KIND_VERSION if options.quiet else _long_version()]
+    return [kind_version() if options.quiet else _long_version()]
 
 
 def _long_version() -> str:
     from minik8s.cli.cmd.version import client_version
 
-    return f"kind v{KIND_VERSION} minik8s-{client_version().removeprefix('v')} {releases.target()}"
+    return f"kind v{kind_version()} minik8s-{client_version().removeprefix('v')} {releases.target()}"
 
 
 def install(options: Options) -> list[str]:
     directory = Path(options.words[0] if options.words else root() / ".kind").absolute()
-    program = directory / "kind"
+    write_program(directory, options.file_name, options.release)
+    return [str(directory)]
+
+
+def write_program(directory: Path, name: str, release: str) -> Path:
+    """Write this command as a script, and return its path. It reports kind's ``release``, unless that is empty."""
+    if name in ("", ".", "..") or "/" in name:
+        raise ClusterError(
+            f"--file-name {name!r}: give a name such as kind-v{KIND_VERSION}, and the directory after it"
+        )
+    if release and not is_kind_release(release):
+        raise ClusterError(f"{release!r} is no release of kind: write one such as v{KIND_VERSION}")
+    program = directory / name
     is_ours = program.is_file() and program.read_bytes().startswith(_HEADER)
     if os.path.lexists(program) and not is_ours:
-        raise ClusterError(f"{program} is not minik8s's, and stays: choose another directory")
+        raise ClusterError(f"{program} is not minik8s's, and stays: remove it, or choose another directory")
     directory.mkdir(parents=True, exist_ok=True)
-    statefile.write(program, _HEADER + os.fsencode(f'exec {shlex.join(MK8S)} kind "$@"\n'), mode=0o755)
-    return [str(directory)]
+    pin = f"export {PINNED}={release}\n" if release else ""
+    statefile.write(program, _HEADER + os.fsencode(f'{pin}exec {shlex.join(MK8S)} kind "$@"\n'), mode=0o755)
+    return program
+
+
+def is_kind_release(text: str) -> bool:
+    return bool(_KIND_RELEASE.fullmatch(text))
 
 
 def _name(options: Options, default: str = "kind") -> str:

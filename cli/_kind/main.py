@@ -43,7 +43,18 @@ CREATE = """\
   --retain=false: keep a cluster that fails to start, for export logs
   --wait=0s: accepted for compatibility; the command always waits until the nodes are Ready
 """
+BUILD = """\
+  --image='kindest/node:latest': the name by which create cluster --image selects the release
+  --type='': release; other sources are refused
+  --base-image='': accepted for compatibility
+  --arch='': accepted for compatibility
+"""
+INSTALL = """\
+  --file-name='kind': the name of the file, such as the one that a Makefile would download kind to
+  --release='': the release of kind that the command reports, such as v0.23.0
+"""
 COMMANDS = {
+    "build node-image": Command(commands.build_node_image, "Accept a release, and build nothing", BUILD, "[RELEASE]"),
     "create cluster": Command(commands.create_cluster, "Create a cluster", NAME + KUBECONFIG + CREATE),
     "delete cluster": Command(commands.delete_cluster, "Delete a cluster, if it exists", NAME + KUBECONFIG),
     "delete clusters": Command(commands.delete_clusters, "Delete several clusters", ALL + KUBECONFIG, "[NAME...]"),
@@ -55,7 +66,7 @@ COMMANDS = {
     "export kubeconfig": Command(commands.export_kubeconfig, "Set kubectl's context", NAME + KUBECONFIG + INTERNAL),
     "export logs": Command(commands.export_logs, "Save the logs of components and pods", NAME, "[DIRECTORY]"),
     "version": Command(commands.version, "Print the versions of kind's command line and of minik8s"),
-    "install": Command(commands.install, "Write this command as kind, and print its directory", "", "[DIRECTORY]"),
+    "install": Command(commands.install, "Write this command as kind, and print its directory", INSTALL, "[DIRECTORY]"),
     "action": Command(action.run, "Run the GitHub action, with its inputs as JSON in $INPUTS"),
 }
 
@@ -68,7 +79,7 @@ def main(argv: list[str]) -> int:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
     if "version" in options.given:
-        print(f"kind version {commands.KIND_VERSION}")
+        print(f"kind version {commands.kind_version()}")
         print("This is minik8s, with kind's command line.", file=sys.stderr)
         return 0
     if options.help or options.command not in COMMANDS:

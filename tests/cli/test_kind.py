@@ -34,7 +34,9 @@ REAL_KIND = {
 def workspace(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("KIND_CLUSTER_NAME", raising=False)
-    for variable in ("MK8S_HOME", "KUBECONFIG", "GITHUB_PATH", "GITHUB_OUTPUT"):
+    monkeypatch.delenv("KIND", raising=False)
+    monkeypatch.setenv(commands.PINNED, "")
+    for variable in ("MK8S_HOME", "KUBECONFIG", "GITHUB_PATH", "GITHUB_OUTPUT", "GITHUB_ENV"):
         monkeypatch.setenv(variable, str(tmp_path / variable))
 
 
@@ -59,7 +61,12 @@ def kind(capfd):
         ("get clusters --name x", 1, "", "ERROR: unknown flag: --name"),
         ("delete cluster x", 1, "", "takes no arguments"),
         ("load docker-image", 1, "", "takes IMAGE..."),
-        ("build node-image", 1, "", "unknown command"),
+        ("completion bash", 1, "", "unknown command"),
+        ("build node-image", 1, "", "builds no image from a source tree"),
+        ("build node-image . --image node:v1.34.3", 1, "", "builds no image from a source tree"),
+        ("build node-image v1.34.3 --image node:v1.34.3", 0, "", "Nothing needs building"),
+        ("install --release $(id)", 1, "", "is no release of kind"),
+        ("install --file-name ../kind", 1, "", "give a name"),
         ("create cluster --name ../x", 1, "", "not a valid cluster name"),
         ("create cluster --image kindest/node@sha256:12", 1, "", "names no version"),
         ("create cluster --image kindest/node:v1.31.4 --provider compose", 1, "", "leave out image"),
@@ -93,6 +100,7 @@ def test_other_clusters_contexts_and_programs_are_left_alone(kind):
         ("", "", "file", "v1.30.2"),
         ("", "a-name-that-only-kind-allows.1", "a-name-that-only-kind-allows.1", "v1.30.2"),
         ("-n flag --image mirror:5000/node:v1.31.4", "variable", "flag", "v1.31.4"),
+        ("--image kindest/node:latest", "", "file", "v1.34.3"),
     ],
 )
 def test_flags_override_the_environment_and_the_file(kind, monkeypatch, flags, variable, name, version):
@@ -105,6 +113,7 @@ def test_flags_override_the_environment_and_the_file(kind, monkeypatch, flags, v
     monkeypatch.setattr(launcher, "up", record)
     monkeypatch.setenv("KIND_CLUSTER_NAME", variable)
     Path("c.yaml").write_text("name: file\nnodes: [{image: 'kindest/node:v1.30.2@sha256:12'}, {role: worker}]")
+    kind("build node-image 1.34.3")
     kind(f"create cluster --provider supervisor --config c.yaml {flags}")
     [options] = requests
     assert options.settings["names"] == [f"{name}-control-plane", f"{name}-worker"]
@@ -144,6 +153,18 @@ def test_action_prepares_a_stock_runner_and_its_registry(tmp_path, monkeypatch):
     assert ran[2] == "sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
     assert "--publish=127.0.0.1:5000:5000" in ran[3]
     assert Path("GITHUB_OUTPUT").read_text() == "LOCAL_REGISTRY=kind-registry:5000\n"
+
+
+def test_action_exports_a_command_that_reports_the_pinned_release(kind, monkeypatch):
+    monkeypatch.setenv("INPUTS", json.dumps(INPUTS | {"version": "v0.23.0", "install_only": "true"}))
+    monkeypatch.setattr(action, "prepare_machine", lambda: None)
+    monkeypatch.setattr(action, "_install_kubectl", lambda version: None)
+    assert kind("action")[0] == 0
+    monkeypatch.delenv(commands.PINNED)
+    program = Path("GITHUB_ENV").read_text().strip().removeprefix("KIND=")
+    assert run(program, "version").startswith("kind v0.23.0 minik8s-")
+    assert kind("install bin --file-name kind-v0.23.0 --release v0.23.0")[0] == 0
+    assert Path("bin/kind-v0.23.0").read_bytes() == Path(program).read_bytes()
 
 
 def write_image(path):

@@ -13,7 +13,8 @@ from minik8s.cluster.operations.up import UpOptions, _uses_compose, up
 from minik8s.cluster.planning.config import loader, nodes, settings
 from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Node
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state.home import Home, flock
+from minik8s.cluster.state.home import Home, flock, root
+from minik8s.componentbase.host import statefile
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 #: ``system:node:NAME-control-plane2`` has to fit the 64 characters of a common name in a certificate.
@@ -25,8 +26,10 @@ _REMOVED = "the cluster has since been removed with its logs; --retain keeps the
 class KindCluster(ClusterConfigFile):
     """A cluster with kind's defaults, ready to create. ``name`` and ``image`` override the file's, and may be empty."""
 
-    def __init__(self, file: str, name: str, image: str) -> None:
-        config, notes = loader.read(Path(file)) if file else (Cluster(), [])
+    def __init__(self, file: str, name: str, image: str, kind_version: str = "") -> None:
+        config, notes = (
+            loader.read(Path(file), _built_release(image) or image, kind_version) if file else (Cluster(), [])
+        )
         config.name = name or config.name or "kind"
         if not _NAME.fullmatch(config.name) or len(config.name) > _MAX_NAME:
             raise ClusterError(
@@ -106,6 +109,23 @@ def _home(name: str) -> Home:
     return Home(f"{name[:13].replace('.', '-')}-{hashlib.sha256(name.encode()).hexdigest()[:6]}")
 
 
+def name_image(image: str, release: str) -> None:
+    """Record that a node image stands for a release of Kubernetes, whatever its tag is."""
+    record = _image_record(image)
+    root().mkdir(mode=0o700, parents=True, exist_ok=True)
+    record.parent.mkdir(exist_ok=True)
+    statefile.write(record, release.encode())
+
+
+def _built_release(image: str) -> str:
+    record = _image_record(image)
+    return record.read_text() if record.is_file() else ""
+
+
+def _image_record(image: str) -> Path:
+    return root() / ".kind" / f"image-{hashlib.sha256(image.encode()).hexdigest()[:16]}"
+
+
 def _version(images: list[str]) -> str | None:
     """Return the Kubernetes version that the images of the control-plane nodes name; None if they have none."""
     if not images:
@@ -113,11 +133,12 @@ def _version(images: list[str]) -> str | None:
     versions = set()
     for image in filter(None, images):
         match = _IMAGE.fullmatch(image)
-        if not match:
+        version = _built_release(image) or (match["version"] if match else "")
+        if not version:
             raise ClusterError(
                 f"the node image {image} names no version: add a tag, as in kindest/node:v1.33.4, before any @sha256"
             )
-        versions.add(match["version"])
+        versions.add(version)
     if len(versions) > 1:
         raise ClusterError(f"the control plane has one version, but its images name {', '.join(sorted(versions))}")
     return versions.pop() if versions else None

@@ -30,7 +30,8 @@ class ClusterConfigFile:
         self, file: str, upstream: dict[str, str] | None = None, kubernetes_version: str | None = None
     ) -> None:
         """``upstream`` and ``kubernetes_version`` are the values of those flags, which override the file."""
-        self._prepare(file, *loader.read(Path(file)), upstream or {}, kubernetes_version)
+        config, notes = loader.read(Path(file), str(kubernetes_version or ""))
+        self._prepare(file, config, notes, upstream or {}, kubernetes_version)
 
     def _prepare(
         self, file: str, config: Cluster, notes: list[str], upstream: dict[str, str], version: str | None
@@ -160,8 +161,9 @@ def _check_ports(options: UpOptions) -> None:
     record = pidfile.load(home.run / "published.pid")
     already_published = Spec.load(home).settings.get("published", []) if record and record.alive else []
     for mapping in options.settings["published"]:
-        protocol, _, port, node, target = mapping
-        if port > 0 and mapping not in already_published and protocol == "tcp" and not ports.is_free(port):
+        protocol, address, port, node, target = mapping
+        is_new = port > 0 and protocol == "tcp" and mapping not in already_published
+        if is_new and not ports.is_free(port) and not ports.can_bind(address, port):
             raise ClusterError(
                 f"host port {port}, mapped to port {target} of {node}, is in use by {ports.holder(port)}"
             )

@@ -42,7 +42,7 @@ def download(version: str, binaries: Iterable[str], progress: Progress) -> Path:
 
     The directory is named after the release. Raises ClusterError if the release cannot be had.
     """
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "mk8s", "kubernetes", target()).absolute()
+    cache = selection.cache() / target()
     folder = cache / _resolve(version)
     for binary in (folder / name for name in binaries):
         if binary.exists():

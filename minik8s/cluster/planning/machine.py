@@ -14,6 +14,7 @@ from minik8s.cluster.state.spec import Spec
 #: Of ``flags``, only those of whole components are the cluster's.
 CLUSTER_SETTINGS = (
     "flags",
+    "replaced-flags",
     "hosts",
     "validity",
     "proxy",

@@ -45,15 +45,21 @@ def apply(plan: Plan, spec: Spec, home: Home) -> None:
         if spec.validity > _SIGNING_DURATION:  # for the workers' certificates
             flags["controllers"].insert(0, f"--cluster-signing-duration={spec.validity:.0f}s")
     for number, process in enumerate(plan.processes):
-        component_flags = flags.get(_COMPONENTS.get(process.module, ""), [])
-        process_flags = flags.get(process.name, [])
-        plan.processes[number] = replace(process, flags=(*process.flags, *component_flags, *process_flags))
+        configured = (*flags.get(_COMPONENTS.get(process.module, ""), []), *flags.get(process.name, []))
+        plan.processes[number] = replace(process, flags=with_defaults(configured, process.flags, spec))
     if published := spec.settings.get("published"):
         plan.processes.append(_publisher(spec, published))
     if spec.settings.get("machines"):
         plan.processes.append(agent_process(home, spec.port("keeper")))
     if address := spec.settings.get("store"):
         expose_members(plan, spec, address)
+
+
+def with_defaults(flags: tuple[str, ...], defaults: tuple[str, ...], spec: Spec) -> tuple[str, ...]:
+    """Put ``defaults`` before ``flags``, except those that the setting ``replaced-flags`` has them replace."""
+    prefixes = [f"--{name}=" for name in spec.settings.get("replaced-flags", ())]
+    replaced = tuple(prefix for prefix in prefixes if any(flag.startswith(prefix) for flag in flags))
+    return (*(flag for flag in defaults if not flag.startswith(replaced)), *flags)
 
 
 def agent_process(home: Home, port: int) -> Process:

@@ -20,14 +20,18 @@ _SPARE_END = 30000
 
 def is_free(port: int) -> bool:
     """Return whether a TCP port can be bound on both the wildcard and the loopback address."""
-    for host in ("0.0.0.0", "127.0.0.1"):
-        with socket.socket() as probe:
-            # Like our servers, so that an earlier process's connections in TIME_WAIT do not make the port look in use.
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind((host, port))
-            except OSError:
-                return False
+    return can_bind("0.0.0.0", port) and can_bind("127.0.0.1", port)
+
+
+def can_bind(address: str, port: int) -> bool:
+    """Return whether a TCP port can be bound on one address."""
+    with socket.socket() as probe:
+        # Like our servers, so that an earlier process's connections in TIME_WAIT do not make the port look in use.
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((address, port))
+        except OSError:
+            return False
     return True
 
 

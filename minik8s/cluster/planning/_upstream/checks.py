@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from minik8s.cluster import ClusterError
@@ -39,15 +40,16 @@ def preflight(spec: Spec, home: Home) -> None:
             raise ClusterError(_message(name, program, problem))
     # The ports of a new cluster have not been chosen yet.
     ports = defaultdict(int, spec.preferred_ports() | spec.ports)
-    identified: set[tuple[str, str]] = set()
-    for process in full_plan(replace(spec, ports=ports), home).processes:
-        if not process.program:
-            continue
-        component = selection.component_of(process.name)
-        problem = "" if (component, process.program) in identified else _identity_problem(component, process.program)
-        identified.add((component, process.program))
-        if problem := problem or _flag_problem(process):
-            raise ClusterError(_message(process.name, process.program, problem))
+    processes = [process for process in full_plan(replace(spec, ports=ports), home).processes if process.program]
+    names = {(selection.component_of(process.name), process.program): process.name for process in reversed(processes)}
+    for (component, program), name in names.items():
+        is_verified = program.startswith(f"{selection.cache()}/") and program.endswith(selection.BINARIES[component])
+        if not is_verified and (problem := _identity_problem(component, program)):
+            raise ClusterError(_message(name, program, problem))
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        for process, problem in zip(processes, pool.map(_flag_problem, processes), strict=True):
+            if problem:
+                raise ClusterError(_message(process.name, process.program, problem))
 
 
 def _message(name: str, program: str, problem: str) -> str:

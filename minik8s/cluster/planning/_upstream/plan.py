@@ -5,6 +5,7 @@ Our flags have upstream's names, so most are passed on. The user's flags stay la
 
 from dataclasses import replace
 
+from minik8s.cluster.planning import overrides
 from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import API, REST, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
@@ -57,14 +58,18 @@ def _replacements(ours: Process, program: str, spec: Spec, home: Home) -> list[P
     component, _, node = ours.name.partition("-")
     upstream = replace(ours, module="", program=program, flags=_without(ours.flags, *_ONLY_OURS.get(component, ())))
     configured = spec.settings.get("flags", {})
-    upstream = _with_defaults(upstream, (*configured.get("upstream", ()), *configured.get(f"upstream-{component}", ())))
+    defaults = (*configured.get("upstream", ()), *configured.get(f"upstream-{component}", ()))
+    defaults += _api_server_flags(spec) if component == "apiserver" else ()
+    upstream = replace(upstream, flags=overrides.with_defaults(upstream.flags, defaults, spec))
     if component == "apiserver":
         upstream = _without_uid_header(upstream)
-        return [_with_defaults(upstream, _api_server_flags(spec) + _external_ip_flags(upstream))]
+        return [_with_defaults(upstream, _external_ip_flags(upstream))]
     if component == "scheduler":
         return [_with_healthz(_with_defaults(upstream, _delegated_auth_flags(ours, home)))]
     if component == "controllers":
         flags = _delegated_auth_flags(ours, home) + flags_of(flex_volume_plugin_dir=home.path / "flexvolume")
+        # At its default of 20 requests a second, it takes seconds to start its controllers and assign podCIDRs.
+        flags += flags_of(kube_api_qps=1000, kube_api_burst=1000)
         provisioner = _provisioner(spec, home)
         if spec.settings.get("hollow"):
             # Upstream's node IPAM exits on a podCIDR outside the cluster's range, which every hollow node has.

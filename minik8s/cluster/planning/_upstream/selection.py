@@ -22,6 +22,11 @@ BINARIES = {
 CONTROL_PLANE = ("apiserver", "scheduler", "controllers")
 
 
+def cache() -> Path:
+    """Return the directory of downloaded releases. A binary gets there only once it is verified."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "mk8s", "kubernetes").absolute()
+
+
 def locate(path: str, folder: Path) -> str:
     """Return a binary's absolute path. A bare name that is not in ``folder`` is looked up on the PATH."""
     if not path:

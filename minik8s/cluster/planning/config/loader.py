@@ -25,10 +25,10 @@ _MAX_ERRORS = 20
 _FOR_UPSTREAM = ("featureGates", "runtimeConfig")
 
 
-def read(file: Path) -> tuple[Cluster, list[str]]:
+def read(file: Path, kubernetes_version: str = "", kind_version: str = "") -> tuple[Cluster, list[str]]:
     """Read a configuration file (``-`` for standard input) and return it with a note for each ignored field.
 
-    Raises ClusterError listing all errors.
+    The versions select the patches, as :func:`kubeadm.merge` describes. Raises ClusterError listing all errors.
     """
     data = _read_bytes(file)
     document = _parse(data, file)
@@ -40,7 +40,7 @@ def read(file: Path) -> tuple[Cluster, list[str]]:
     else:
         _restore_strings(document.value, reader.document(data, str(file), reader.VERBATIM).value)
         config = _validate(document.value, document, file)
-    kubeadm.merge(config, notes)
+    kubeadm.merge(config, notes, kubernetes_version, kind_version)
     return config, [*notes, *_ignored_field_notes(config), *_node_notes(config)]
 
 

@@ -14,6 +14,11 @@ _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _CERTS_D = Path("/etc/containerd/certs.d")
 #: Flags whose value is a path, resolved relative to the configuration file.
 _FILES = re.compile(r"(?!runtime-config$)(.*-)?(file|conf|config|kubeconfig|path|dir)")
+#: Flags that the cluster sets, and whose values add up when they are repeated.
+_LIST_FLAGS = {
+    "authorization-mode", "feature-gates", "kubelet-preferred-address-types", "requestheader-extra-headers-prefix",
+    "requestheader-group-headers", "requestheader-username-headers", "runtime-config", "service-account-issuer",
+}  # fmt: skip
 #: Flags that the cluster sets itself: addresses, ports and credentials.
 _RESERVED_FLAGS = re.compile(
     r"kubeconfig|name|port|address|node-ip|hostname-override|(root|data)-dir|secure-port"
@@ -50,6 +55,7 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
         "names": names,
         "nodes": registrations,
         "flags": {name: arguments for name, arguments in flags.items() if arguments},
+        "replaced-flags": _replaced_flags(config),
         "published": _published(nodes, names),
         "proxy": "nftables" if config.networking.kubeProxyMode == "nftables" else "iptables",
         "hosts": listen.names(_hosts(config)),
@@ -59,6 +65,15 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
         "disabled-addons": [name for name, is_on in config.addons if not is_on],
         "upstream": _upstream(config, dict(zip(names, nodes, strict=True)), folder),
     }
+
+
+def _replaced_flags(config: Cluster) -> list[str]:
+    """Return the flags that kubeadm patches set. As with kubeadm, they replace a list instead of adding to it.
+
+    NodeRestriction stays among the admission plugins, because other machines may join the cluster.
+    """
+    patched = {flag for flags in config.flags.values() for flag in flags if flag in config.foreign}
+    return sorted(patched & _LIST_FLAGS)
 
 
 def _registry_hosts(nodes: list[Node]) -> Iterator[Path]:
@@ -207,13 +222,16 @@ def _flags(values: dict[str, str], folder: Path) -> list[str]:
 def _published(nodes: list[Node], names: list[str]) -> list[list[Any]]:
     """Return each port mapping as ``[protocol, host address, host port, node, node port]``; -1 is a free port."""
     mappings = []
-    taken = set[tuple[str, int]]()
+    taken: dict[tuple[str, int], set[str]] = {}
     for name, node in zip(names, nodes, strict=True):
         for port in node.extraPortMappings:
-            if port.hostPort > 0 and (port.protocol, port.hostPort) in taken:
-                raise ClusterError(f"host port {port.hostPort} is mapped twice")
-            taken.add((port.protocol, port.hostPort))
-            mappings.append([port.protocol.lower(), str(port.listenAddress), port.hostPort, name, port.containerPort])
+            address = str(port.listenAddress)
+            others = taken.setdefault((port.protocol, port.hostPort), set())
+            overlaps = bool(others) and (address in others or "0.0.0.0" in {address, *others})
+            if port.hostPort > 0 and overlaps:
+                raise ClusterError(f"host port {port.hostPort} is mapped twice: give each a listenAddress of its own")
+            others.add(address)
+            mappings.append([port.protocol.lower(), address, port.hostPort, name, port.containerPort])
     return mappings
 
 

@@ -11,7 +11,7 @@ from tests.cluster.planning.config.test_loader import read
 
 def field(patch, kind="ClusterConfiguration"):
     text = patch if isinstance(patch, str) else json.dumps(patch)
-    return {"kubeadmConfigPatchesJSON6902": [{"group": "kubeadm.k8s.io", "kind": kind, "patch": text}]}
+    return {"kubeadmConfigPatchesJSON6902": [{"kind": kind, "patch": text}]}
 
 
 def add(path, value):
@@ -57,10 +57,18 @@ def test_restriction_is_refused_rather_than_dropped(tmp_path):
         flags.check(*read(tmp_path, json.dumps(patch)))
 
 
-@pytest.mark.parametrize("operation", [{"op": "remove", "path": "/etcd"}, add("/apiServer/extraArgs/0/value", "a")])
-def test_operation_on_existing_content_is_noted(tmp_path, operation):
-    _, [note] = read(tmp_path, json.dumps(field([operation])))
-    assert f"{operation['op']} of {operation['path']} has no effect" in note
+@pytest.mark.parametrize("operation", [{"op": "remove", "path": "/etcd"}, add("/etcd/local/dataDir", "/a")])
+def test_operation_on_what_kind_does_not_generate_is_an_error(tmp_path, operation):
+    with pytest.raises(ClusterError, match="does not apply to the ClusterConfiguration"):
+        read(tmp_path, json.dumps(field([operation])))
+
+
+def test_operations_see_what_earlier_patches_have_set(tmp_path):
+    earlier = {"kind": "ClusterConfiguration", "apiServer": {"extraArgs": {"a": "1", "b": "2"}}}
+    move = {"op": "move", "from": "/apiServer/extraArgs/b", "path": "/scheduler/extraArgs/b"}
+    operations = [{"op": "remove", "path": "/apiServer/extraArgs/a"}, move]
+    config, notes = read(tmp_path, json.dumps({"kubeadmConfigPatches": [json.dumps(earlier)]} | field(operations)))
+    assert (config.flags, notes) == ({"scheduler": {"b": "2"}}, [])
 
 
 @pytest.mark.parametrize("patch", ["op: add", "- [", "- add"])

@@ -48,7 +48,7 @@ def settings_of(folder, text):
         (patches(api_server(extraArgs=[{"name": "v", "value": n} for n in "12"])), "--v=1 has no effect"),
         (
             patches(registration(kubeletExtraArgs={"node-labels": "a=b"})) + "nodes: [{labels: {a: c}}]",
-            "the label a=b has no effect",
+            "the label a=c has no effect",
         ),
         (K3D + "kubeAPI: {hostIP: 0.0.0.0}", "kubeAPI.hostIP has no effect"),
         (K3D + "ports: [{port: '80:80', nodeFilter: ['agent:0']}]", "ports[].nodeFilter has no effect"),
