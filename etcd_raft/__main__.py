@@ -6,7 +6,6 @@ import signal
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase import lazyimport
 from minik8s.componentbase.host import system
 
 if TYPE_CHECKING:
@@ -140,5 +139,4 @@ async def _compact(api: "Api", config: "ServerConfig") -> None:
 
 
 if __name__ == "__main__":
-    lazyimport.install()
     sys.exit(main())
