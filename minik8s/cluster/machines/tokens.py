@@ -65,6 +65,11 @@ def joinable(spec: Spec) -> str:
         raise ClusterError("other machines cannot join a cluster without iptables: install it, then mk8s down and up")
     if spec.dual:
         raise ClusterError("other machines cannot join a dual-stack cluster: routing between machines is IPv4 only")
+    if "pod-subnet" in spec.settings:
+        raise ClusterError(
+            "other machines cannot join a cluster with networking.podSubnet or disableDefaultCNI: "
+            "create it without these fields, and choose its addresses with --subnet"
+        )
     hosts = spec.settings.get("hosts", [])
     host = machine.address(spec) if spec.admits_control_planes else next(iter(hosts), "")
     if not host:

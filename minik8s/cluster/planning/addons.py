@@ -97,7 +97,7 @@ def _cloud_provider(spec: Spec, home: Home) -> Process:
         flags += flags_of(load_balancers="false")
     if spec.settings.get("publish-services"):
         reserved = ",".join(map(str, sorted({*_MACHINE_PORTS, WIREGUARD_PORT + spec.slot, *spec.ports.values()})))
-        networks = f"{spec.subnet},{SERVICE_CIDR}"
+        networks = ",".join([*spec.networks, SERVICE_CIDR])
         flags += flags_of(publish_services="true", reserved_ports=reserved, cluster_networks=networks)
     if is_joined:
         flags += flags_of(manage_nodes="false")

@@ -18,6 +18,8 @@ from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 
 SERVICE_CIDR = "10.96.0.0/16"
 SERVICE_CIDR6 = "fd00:10:96::/112"
+#: kind's default pod range, which the manifests of network plugins name.
+KIND_POD_CIDR = "10.244.0.0/16"
 KUBERNETES_SERVICE_IP = "10.96.0.1"
 DNS_SERVICE_IP = "10.96.0.10"
 CLUSTER_DOMAIN = "cluster.local"
@@ -89,6 +91,8 @@ Settings = TypedDict(
         "hosts": list[str],  # the API server's names and addresses for other hosts
         "validity": float,  # certificate lifetime in seconds
         "subnet": str,  # the /16 that the user chose in place of the slot's
+        "pod-subnet": str,  # the pods' IPv4 range, if it is not the upper half of the cluster's subnet
+        "own-cni": bool,  # the user installs the pod network, and the nodes are not Ready until then
         "dual": bool,  # IPv6 as well as IPv4
         "ingress-stand-in": bool,  # the ingress controller serves the classes nginx and traefik; true if absent
         "publish-services": bool,  # Ingresses and Services answer at the machines' own addresses
@@ -278,7 +282,17 @@ class Spec:
 
     @property
     def cluster_cidr(self) -> str:
-        return f"{self.prefix}.128.0/17" if self.bridged else "10.244.0.0/16"
+        return self.settings.get("pod-subnet") or (f"{self.prefix}.128.0/17" if self.bridged else KIND_POD_CIDR)
+
+    @property
+    def networks(self) -> list[str]:
+        """The IPv4 networks of the nodes and the pods: the subnet, and the pod range if the user chose one."""
+        return [self.subnet, self.cluster_cidr] if "pod-subnet" in self.settings else [self.subnet]
+
+    @property
+    def has_own_cni(self) -> bool:
+        """Whether a plugin of the user's provides the pod network."""
+        return bool(self.settings.get("own-cni"))
 
     @property
     def dual(self) -> bool:
