@@ -9,6 +9,7 @@ from minik8s.apiserver import bootstrap
 from minik8s.apiserver.app import App
 from minik8s.apiserver.build import build_context
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.http2.connection import DEFAULT_STREAMS, Http2Settings
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.server import build
 from minik8s.apiserver.storage.compactor import Compactor
@@ -37,7 +38,12 @@ async def run(options: Options, world: World = MACHINE) -> int:
         context = build_context(options)
         authorities = (options.client_ca_file, options.requestheader_client_ca_file)
         server = build(
-            _app(context), options.tls_cert_file, options.tls_private_key_file, *authorities, options=options
+            _app(context),
+            options.tls_cert_file,
+            options.tls_private_key_file,
+            *authorities,
+            options=options,
+            http2=_http2(options),
         )
         listeners, missing = take_over(options.bind_address, options.secure_port)
         listeners += [listen(*address) for address in missing]
@@ -68,6 +74,12 @@ async def run(options: Options, world: World = MACHINE) -> int:
             task.cancel()
         await asyncio.gather(caching, compacting, return_exceptions=True)
         await context.store.client.close()
+
+
+def _http2(options: Options) -> Http2Settings | None:
+    if options.disable_http2_serving:
+        return None
+    return Http2Settings(options.http2_max_streams_per_connection or DEFAULT_STREAMS, float(options.goaway_chance))
 
 
 def _app(context: Context) -> App:

@@ -10,6 +10,7 @@ from minik8s.componentbase.flags import flag, parse, period, several
 from minik8s.componentbase.options import Logging, TlsOptions, outgoing_address
 
 _ISSUER = "https://kubernetes.default.svc.cluster.local"
+_MAX_GOAWAY_CHANCE = 0.02
 
 
 def _port_range(text: str) -> tuple[int, int]:
@@ -17,6 +18,13 @@ def _port_range(text: str) -> tuple[int, int]:
     if not (dash and low.isdigit() and high.isdigit() and 0 < int(low) <= int(high) < 65536):
         raise ValueError(f"{text!r} is not like 30000-32767")
     return int(low), int(high)
+
+
+def _goaway_chance(text: str) -> float:
+    chance = float(text)
+    if not 0 <= chance <= _MAX_GOAWAY_CHANCE:
+        raise ValueError(f"{text} is not between 0 and {_MAX_GOAWAY_CHANCE}")
+    return chance
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,6 +39,11 @@ class Options(UpstreamFlags, IdentityOptions, TlsOptions, Logging):
     etcd_prefix: str = flag("/registry", "prefix of all keys in the store")
     bind_address: str = flag("0.0.0.0", "address to listen on, or several separated by commas")
     secure_port: int = flag(6443, "port to listen on")
+    disable_http2_serving: bool = flag(False, "serve only HTTP/1.1")
+    http2_max_streams_per_connection: int = flag(0, "concurrent requests on one HTTP/2 connection; 0 for 100")
+    goaway_chance: float = flag(
+        "0", "share of HTTP/2 requests after which the client is told to reconnect, up to 0.02", read=_goaway_chance
+    )
     advertise_address: str = flag(
         "", "address at which the cluster reaches this server (default: an address of this host)"
     )

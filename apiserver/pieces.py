@@ -8,6 +8,8 @@ from itertools import accumulate
 
 #: Small enough that a joined piece is still in the CPU cache when it is encrypted.
 PIECE_BYTES = 256 * 1024
+#: About as much of a response as one time slice can encrypt.
+BYTES_PER_TURN = 2 << 20
 
 
 class Pieces:

@@ -1,7 +1,8 @@
 """The HTTPS server: uvicorn, extended with client certificates, direct writes and graceful shutdown.
 
 ``connection`` in the ASGI scope is the connection's ``Protocol``. Its ``user`` returns the certificate's user, and
-``on_lost`` reports a disconnect, which an idle watch would otherwise not notice.
+``on_lost`` reports a disconnect, which an idle watch would otherwise not notice. A client that chooses HTTP/2
+is handed to ``http2``, where an ``Exchange`` takes the place of the ``Protocol``.
 
 This uses undocumented attributes of uvicorn; ``tests/apiserver/test_uvicorn_hooks.py`` covers them.
 """
@@ -21,7 +22,8 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE
 
 from minik8s.apiserver._acceptor import Acceptor
 from minik8s.apiserver._timeslice import next_turn
-from minik8s.apiserver.pieces import Pieces
+from minik8s.apiserver.http2.connection import Http2Connection, Http2Settings
+from minik8s.apiserver.pieces import BYTES_PER_TURN, Pieces
 from minik8s.apiserver.user import User
 from minik8s.componentbase.net import connection, relay
 from minik8s.componentbase.options import TlsOptions
@@ -36,23 +38,32 @@ HEAD_CHECK_SECONDS = 8.0
 _GOODBYE_SECONDS = 0.25
 _GRACE_SECONDS = 5.0
 _LAST_WRITE_SECONDS = 0.05
-#: About as much of a response as one time slice can encrypt.
-_BYTES_PER_TURN = 2 << 20
 #: A response of this size fits in any socket's buffer.
 _UNBUFFERED_BYTES = 1 << 14
 _NOT_READ = object()
+_HTTP2_DEFAULTS = Http2Settings()
 
 
 class Protocol(connection.Protocol):
     """One client connection to the API server."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
+    def __init__(self, *args: Any, http2: Http2Settings | None = None, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
+        self._http2 = http2
         self._user: Any = _NOT_READ
         self._lost_callbacks: list[Callable[[], None]] = []
         #: The scope of the request whose head is awaited, and when that was first noticed.
         self._pending_head: tuple[Any, float] | None = None
         self._writable_callback: Callable[[], None] | None = None
+
+    def connection_made(self, transport: Any) -> None:  # type: ignore[override]
+        tls = transport.get_extra_info("ssl_object")
+        if self._http2 is None or tls is None or tls.selected_alpn_protocol() != "h2":
+            super().connection_made(transport)
+            return
+        successor = Http2Connection(self._application, self.server_state, self._http2)
+        transport.set_protocol(successor)
+        successor.connection_made(transport)
 
     # --- responses
 
@@ -85,7 +96,7 @@ class Protocol(connection.Protocol):
             self.transport.write(b"".join(parts))
             written = 0
             for piece in body:
-                if written >= _BYTES_PER_TURN:
+                if written >= BYTES_PER_TURN:
                     written = 0
                     await next_turn()  # a fast reader never causes back-pressure
                 written += len(piece)
@@ -176,7 +187,8 @@ class Server(connection.Server):
             await super().startup(sockets)
             return
         await super().startup([])
-        protocol = partial(Protocol, config=self.config, server_state=self.server_state, app_state=self.lifespan.state)
+        factory: Any = self.config.http_protocol_class
+        protocol = partial(factory, config=self.config, server_state=self.server_state, app_state=self.lifespan.state)
         acceptors: list[Any] = [Acceptor(listener, protocol, tls, self.config.backlog) for listener in sockets]
         self.servers = acceptors
 
@@ -199,7 +211,8 @@ class Server(connection.Server):
         now = current_world().monotonic()
         connections: list[Any] = list(self.server_state.connections)
         for client in connections:
-            if client.overdue(now):
+            limits = (HEAD_SECONDS, _KEEP_ALIVE_SECONDS) if isinstance(client, Http2Connection) else ()
+            if client.overdue(now, *limits):
                 client.transport.abort()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
@@ -211,7 +224,10 @@ class Server(connection.Server):
         state = self.server_state
         if state.connections:
             # A request in transit fails if its connection closes, so first send ``Connection: close`` with each next
-            # response.
+            # response, or HTTP/2's GOAWAY.
+            for client in state.connections:
+                if isinstance(client, Http2Connection):
+                    client.announce_shutdown()
             state.default_headers = [*state.default_headers, (b"connection", b"close")]
             await asyncio.sleep(_GOODBYE_SECONDS)
         for client in list(state.connections):
@@ -234,15 +250,18 @@ def build(
     proxy_ca_file: str = "",
     *,
     options: TlsOptions | None = None,
+    http2: Http2Settings | None = _HTTP2_DEFAULTS,
 ) -> Server:
     """Build a server for the application. It requests a client certificate but does not require one.
 
-    ``proxy_ca_file`` is an additional CA, for front proxies' certificates.
+    ``proxy_ca_file`` is an additional CA, for front proxies' certificates. With ``http2`` None, only HTTP/1.1 is
+    offered.
     """
+    protocol: Any = partial(Protocol, http2=http2)
     config = uvicorn.Config(
         app,
         interface="asgi3",
-        http=Protocol,
+        http=protocol,
         ws="none",
         lifespan="off",
         log_config=None,
@@ -252,7 +271,8 @@ def build(
         backlog=4096,
         timeout_keep_alive=_KEEP_ALIVE_SECONDS,
     )
-    tls = connection.secure(config, cert_file, key_file, client_ca_file, proxy_ca_file, tls=options)
+    protocols = ("h2", "http/1.1") if http2 else ("http/1.1",)
+    tls = connection.secure(config, cert_file, key_file, client_ca_file, proxy_ca_file, tls=options, alpn=protocols)
     if tls is not None:
         # A resumed session does not record which CA verified the client. And client-go never uses its tickets, which
         # take a third of a handshake.

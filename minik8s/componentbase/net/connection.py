@@ -8,6 +8,7 @@ unknown upgrade.
 import asyncio
 import contextlib
 import ssl
+from collections.abc import Sequence
 from typing import Any
 
 import httptools
@@ -170,18 +171,26 @@ class Server(uvicorn.server.Server):
 
 
 def secure(
-    config: uvicorn.Config, cert_file: str, key_file: str, *authorities: str, tls: TlsOptions | None = None
+    config: uvicorn.Config,
+    cert_file: str,
+    key_file: str,
+    *authorities: str,
+    tls: TlsOptions | None = None,
+    alpn: Sequence[str] = (),
 ) -> ssl.SSLContext | None:
     """Enable TLS on a uvicorn config, reloading the files when they change, and return the TLS context. If
     ``cert_file`` is empty, the server stays plain HTTP and None is returned.
 
     ``authorities`` are CA files. If any is given, client certificates signed by them are requested but optional.
+    ``alpn`` lists the protocols to offer, the preferred one first.
     """
 
     def make() -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(cert_file, key_file or None)
         context.set_ciphers(CIPHERS)
+        if alpn:
+            context.set_alpn_protocols(alpn)
         if tls is not None and tls.restricts_tls:
             from minik8s.componentbase.auth import tlspolicy
 

@@ -5,8 +5,9 @@ import asyncio
 import pytest
 
 from minik8s.componentbase.tokenbucket import TokenBucket
-from minik8s.etcd_raft.grpc import connection, frames, server
-from minik8s.etcd_raft.grpc.frames import ErrorCode
+from minik8s.etcd_raft.grpc import calls, server
+from minik8s.etcd_raft.http2 import connection, frames
+from minik8s.etcd_raft.http2.frames import ErrorCode
 from tests.etcd_raft.grpc.raw import PING, data, greeted, prefixed
 
 
@@ -96,7 +97,7 @@ async def test_unread_responses_block_new_calls(monkeypatch: pytest.MonkeyPatch)
 
 
 async def test_incomplete_requests_have_a_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "_MAX_HELD", 100_000)
+    monkeypatch.setattr(calls, "_MAX_HELD", 100_000)
     wire, caller, _ = await greeted()
     for id in range(1, 40, 2):
         wire.feed(caller.head(id), data(id, b"\0\0\x0f\0\0" + bytes(16_000)))

@@ -14,16 +14,16 @@ from collections import deque
 from typing import Any
 
 from minik8s.componentbase import tokenbucket
-from minik8s.etcd_raft.grpc import frames
-from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode, FrameReader, StreamFailed
-from minik8s.etcd_raft.grpc.headers import MAX_LIST_SIZE, NO_TABLE, HeaderDecoder
+from minik8s.etcd_raft.http2 import frames
+from minik8s.etcd_raft.http2.frames import ConnectionFailed, ErrorCode, FrameReader, StreamFailed
+from minik8s.etcd_raft.http2.headers import MAX_LIST_SIZE, NO_TABLE, HeaderDecoder
+from minik8s.etcd_raft.http2.table import TableDecoder
 
 log = logging.getLogger(__name__)
 
 _OWN_WINDOW = 1 << 30
-# Limits on a fragmented header block: its size, and its number of frames.
-_MAX_BLOCK = MAX_LIST_SIZE
-_MAX_BLOCK_FRAMES = 16
+# A header block may have one CONTINUATION frame for this many bytes of its size limit.
+_BYTES_PER_FRAGMENT = 4096
 # A stream's writer blocks above _STREAM_HIGH unsent bytes. _BURST is the most written to the socket at once.
 _STREAM_HIGH = 256 * 1024
 _BURST = 256 * 1024
@@ -193,7 +193,11 @@ class Stream:
 
 
 class Connection(asyncio.Protocol):
-    """The base class of HTTP/2 client and server connections, which reads and writes frames."""
+    """The base class of HTTP/2 client and server connections, which reads and writes frames.
+
+    ``interpret`` makes what ``on_headers`` gets of a header block. If ``settings`` forbid the dynamic table, it is
+    given text and its results are cached (``HeaderDecoder``); otherwise it is given bytes (``TableDecoder``).
+    """
 
     first_bytes = b""  # the preface that this side sends before its SETTINGS
 
@@ -214,7 +218,11 @@ class Connection(asyncio.Protocol):
         self.prefix = NO_TABLE  # goes before our first header block
         self._settings = settings
         self._reader = FrameReader(settings.get(frames.MAX_FRAME_SIZE, frames.DEFAULT_FRAME))
-        self._decoder: HeaderDecoder[Any] = HeaderDecoder(interpret)
+        self._max_block = settings.get(frames.MAX_HEADER_LIST_SIZE, MAX_LIST_SIZE)
+        is_stateless = settings.get(frames.HEADER_TABLE_SIZE) == 0
+        self._decoder: HeaderDecoder[Any] | TableDecoder[Any] = (
+            HeaderDecoder(interpret) if is_stateless else TableDecoder(interpret, self._max_block)
+        )
         self._transport: Any = None
         self._outgoing: list[bytes] = []
         self._outgoing_size = 0
@@ -257,6 +265,7 @@ class Connection(asyncio.Protocol):
             stream.discard()
             self.on_stream_lost(stream, reason)
         self.streams.clear()
+        self._handlers.clear()  # a reference cycle, which would keep the TLS buffers until the next collection
 
     def pause_writing(self) -> None:
         self.writable = False
@@ -319,6 +328,8 @@ class Connection(asyncio.Protocol):
                     else:
                         self._spend(self._control_budget, "frames of unknown type")
                 except StreamFailed as error:
+                    if error.code != ErrorCode.REFUSED_STREAM:  # a provoked reset frees a stream as the peer's own does
+                        self._spend(self._reset_budget, "stream errors")
                     self.reset(error.stream, error.code)
                 if self.closed:
                     return
@@ -339,6 +350,9 @@ class Connection(asyncio.Protocol):
             self._received = 0
         if flags & frames.PADDED:
             payload = frames.unpadded(flags, payload)
+        end = bool(flags & frames.END_STREAM)
+        if not payload and not end:
+            self._spend(self._control_budget, "empty DATA frames")
         stream = self.streams.get(id)
         if stream is None:
             self._reject_if_idle(id, "DATA")
@@ -346,9 +360,6 @@ class Connection(asyncio.Protocol):
             return
         if stream.remote_closed:
             raise StreamFailed(id, ErrorCode.STREAM_CLOSED, "DATA after the end of the stream")
-        end = bool(flags & frames.END_STREAM)
-        if not payload and not end:
-            self._spend(self._control_budget, "empty DATA frames")
         stream.take(size)
         stream.on_data(payload, size, end)
 
@@ -358,6 +369,7 @@ class Connection(asyncio.Protocol):
             if flags & frames.HAS_PRIORITY:
                 if len(payload) < _PRIORITY_SIZE:
                     raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, "HEADERS without the priority that it announces")
+                _check_priority(id, payload)
                 payload = payload[_PRIORITY_SIZE:]
         if not self._has_peer_settings:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "HEADERS before SETTINGS")
@@ -375,7 +387,7 @@ class Connection(asyncio.Protocol):
         _, first_flags, block = self._block
         block += payload
         self._block_frames += 1
-        if len(block) > _MAX_BLOCK or self._block_frames > _MAX_BLOCK_FRAMES:
+        if len(block) > self._max_block or self._block_frames * _BYTES_PER_FRAGMENT > self._max_block:
             raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, "header block too large")
         if flags & frames.END_HEADERS:
             self._block = None
@@ -387,6 +399,7 @@ class Connection(asyncio.Protocol):
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "PRIORITY on stream 0")
         if len(payload) != _PRIORITY_SIZE:
             raise StreamFailed(id, ErrorCode.FRAME_SIZE_ERROR, "PRIORITY of a wrong length")
+        _check_priority(id, payload)
 
     def _on_rst_stream(self, flags: int, id: int, payload: bytes) -> None:
         code = frames.parse_number(payload, "RST_STREAM")
@@ -401,13 +414,14 @@ class Connection(asyncio.Protocol):
         """Apply and acknowledge the peer's settings. The first SETTINGS frame makes the connection ready."""
         if id:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "SETTINGS on a stream")
+        self._spend(self._control_budget, "SETTINGS")
         if flags & frames.ACK:
             if payload:
                 raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, "an acknowledgement of SETTINGS with a payload")
             self._decoder.acknowledged()
             return
-        self._spend(self._control_budget, "SETTINGS")
-        for name, value in frames.parse_settings(payload):
+        # The last value of a setting counts. Applying each would cost a pass over the streams.
+        for name, value in dict(frames.parse_settings(payload)).items():
             if name == frames.INITIAL_WINDOW_SIZE:
                 self._resize_windows(value - self.peer_window)
                 self.peer_window = value
@@ -452,11 +466,12 @@ class Connection(asyncio.Protocol):
         """Widen the connection's send window (stream 0) or a stream's, and send the data that waited for it."""
         increment = frames.parse_number(payload, "WINDOW_UPDATE") & frames.MAX_WINDOW
         if id == 0:
+            was_exhausted = self.send_window <= 0
             self.send_window += increment
             if not increment or self.send_window > frames.MAX_WINDOW:
                 code = ErrorCode.FLOW_CONTROL_ERROR if increment else ErrorCode.PROTOCOL_ERROR
                 raise ConnectionFailed(code, f"a window update of {increment}")
-            if self.blocked:
+            if was_exhausted:
                 self._flush_blocked()
             return
         stream = self.streams.get(id)
@@ -522,3 +537,9 @@ class Connection(asyncio.Protocol):
 
     def after_final(self, stream: Stream) -> None:
         """Called after a stream's last frame has been written."""
+
+
+def _check_priority(id: int, payload: bytes) -> None:
+    """Priorities are ignored, but RFC 7540 makes this one an error."""
+    if int.from_bytes(payload[:4]) & frames.MAX_WINDOW == id:
+        raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "a stream that depends on itself")

@@ -122,6 +122,16 @@ def head(length: int, kind: int, flags: int, stream: int) -> bytes:
     return _HEAD.pack(length >> 8, length & 0xFF, kind, flags, stream)
 
 
+def header_frames(stream: int, block: bytes, end: bool, limit: int) -> bytes:
+    """Encode a header block as HEADERS, and CONTINUATION frames if it is larger than ``limit``."""
+    flags = END_STREAM if end else 0
+    if len(block) <= limit:
+        return frame(HEADERS, flags | END_HEADERS, stream, block)
+    first, *middle, last = (block[start : start + limit] for start in range(0, len(block), limit))
+    continued = b"".join(frame(CONTINUATION, 0, stream, part) for part in middle)
+    return frame(HEADERS, flags, stream, first) + continued + frame(CONTINUATION, END_HEADERS, stream, last)
+
+
 def settings(values: dict[int, int]) -> bytes:
     return frame(SETTINGS, 0, 0, b"".join(_SETTING.pack(name, value) for name, value in values.items()))
 
