@@ -60,7 +60,7 @@ class RequestHead:
         self.headers = headers
 
     def scope(self, common: dict[str, Any]) -> dict[str, Any]:
-        """Return the ASGI scope, with the entries that a connection's requests have in common. Raises ``BadRequest``."""
+        """Return the ASGI scope, with the connection's ``common`` entries. Raises ``BadRequest``."""
         target = self.target
         if not (target.startswith(b"/") or target == b"*") or _has_space(target):
             raise BadRequest

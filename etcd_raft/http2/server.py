@@ -1,4 +1,4 @@
-"""The server side of an HTTP/2 connection, whatever its streams carry: the preface, the states of streams, and GOAWAY."""
+"""The server side of an HTTP/2 connection, whatever it carries: the preface, the states of streams, and GOAWAY."""
 
 from typing import Any
 

@@ -52,7 +52,7 @@ _STATIC = [_entry(b"", b""), *(_entry(name, value) for name, value in HeaderTabl
 
 
 class TableDecoder(Generic[Meaning]):
-    """Decodes the header blocks of one connection. ``interpret`` turns a block's fields into what ``decode`` returns."""
+    """Decodes one connection's header blocks. ``interpret`` turns a block's fields into what ``decode`` returns."""
 
     def __init__(self, interpret: Callable[[list[Field]], Meaning], max_list_size: int) -> None:
         self._interpret = interpret
@@ -105,7 +105,7 @@ class TableDecoder(Generic[Meaning]):
         return fields
 
     def _literal(self, block: bytes, offset: int) -> tuple[Field, int, int]:
-        """Read a literal field, and add it to the table if it asks for that. Return it, its size and the next offset."""
+        """Read a literal field, which may join the table. Return it, its size and the next offset."""
         is_indexed = block[offset] & 0x40
         index, offset = _integer(block, offset, 6 if is_indexed else 4)
         if index:
