@@ -44,6 +44,7 @@ class NodeSettings:
     cdi_devices: Callable[[Object, Object], list[str]] = lambda pod, container: []  # from the pod's resource claims
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
     limit_propagation: Callable[[Mount], Mount] = lambda mount: mount  # to what the runtime would accept
+    grants_network_rights: bool = True  # the capabilities of a hostNetwork pod apply to the node's network
 
 
 def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxConfig:

@@ -38,6 +38,7 @@ import os
 from functools import lru_cache
 from typing import Any
 
+from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import sysctls
 from minik8s.kubelet.cri import api
@@ -76,6 +77,7 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
         "new": namespaces,
         "users": not config.host_users,
         "other_users": other_users() if sandbox.mode == "user" else 0,
+        "node_users": _stays_in_user_namespace(sandbox),
         "mark": f"{state_dir}:{sandbox.id}",
         "hostname": config.hostname,
         "shm_size": SHM_SIZE if "ipc" in namespaces else 0,
@@ -84,6 +86,16 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
         "program": program(os.uname().machine),
         "seccomp": _pause_filter(),
     }
+
+
+def _stays_in_user_namespace(sandbox: Sandbox) -> bool:
+    """Return whether a rootless pod runs in the cluster's user namespace, and not in one of its own.
+
+    That namespace owns the node's network, so only there do the capabilities of a hostNetwork pod apply to it. Without
+    subordinate ids it has no user 0.
+    """
+    has_node_network = sandbox.config.network is NamespaceMode.NODE
+    return sandbox.mode == "user" and has_node_network and other_users() > 0 and netns.can_configure()
 
 
 def _default_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:

@@ -28,6 +28,7 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
         new              the namespaces to create
         users            whether the pod has its own user namespace (see the users module)
         other_users      the number of subordinate ids of a rootless cluster
+        node_users       whether the pod stays in the user namespace of that cluster
         hostname         the pod's hostname
         shm_size         the size of /dev/shm in bytes; 0 for none
         default_sysctls  sysctls to set where possible
@@ -41,7 +42,8 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
         new = spec["new"]
         root_only = "user" in new and not spec["other_users"]  # the user namespace maps no other id
         if spec["other_users"]:
-            users.enter_with_all(spec["other_users"])
+            if not spec["node_users"]:
+                users.enter_with_all(spec["other_users"])
             new = [kind for kind in new if kind != "user"]
         _create_namespaces(new, users.enter_new() if spec["users"] else 0, sync)
         if "uts" in spec["new"] and spec["hostname"]:
