@@ -22,7 +22,7 @@ from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubelet import _containerized, _nodeview, admission
+from minik8s.kubelet import _containerized, _nodeview, admission, cnifiles
 from minik8s.kubelet._containerized import desktop, rootdir
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
@@ -41,7 +41,7 @@ from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager
 from minik8s.kubelet.kuberuntime.runtimeclass import RuntimeClasses
 from minik8s.kubelet.kuberuntime.starter import ContainerStarter
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
-from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
 from minik8s.kubelet.manifests.mirrors import MirrorPodController
 from minik8s.kubelet.manifests.staticpods import StaticPods
 from minik8s.kubelet.network.interface import Plugins
@@ -161,7 +161,10 @@ class Kubelet:
         client = self.client
         layout = self.layout
         state = self.node_state
-        host = NodeFiles([*self.options.node_mounts, *desktop.shared_directories()], layout)
+        mounts = [*self.options.node_mounts, *desktop.shared_directories()]
+        has_cni_files = cnifiles.shares_machine(layout.root) or _containerized.is_enabled()
+        runs_plugins = self.options.disable_default_cni or bool(self.options.cni_conf_dir)
+        host = NodeFiles(mounts, layout, layout.cni_files if has_cni_files else None, runs_plugins=runs_plugins)
         tokens = TokenManager(client)
         self.csi = CSIPlugin(
             client,
@@ -249,6 +252,7 @@ class Kubelet:
         )
         if not options.runtime_endpoint.startswith("native"):
             settings.limit_propagation = partial(_propagation.limit, self.layout)
+        settings.grants_network_rights = os.geteuid() == 0 or is_docker(options.runtime_endpoint)
         return settings
 
     def _build_node_reporting(self) -> None:
@@ -276,7 +280,7 @@ class Kubelet:
         self._routes = self._new_route_syncer()
 
     def _new_route_syncer(self) -> "RouteSyncer | None":
-        if not netns.can_configure():
+        if self.options.disable_default_cni or not netns.can_configure():
             return None
         from minik8s.kubelet.network.syncer import RouteSyncer
 
@@ -496,21 +500,53 @@ class Kubelet:
         self.events.event(pod, type_, reason, message, field_path=field_path(pod, container))
 
 
+def _cni_configurations(options: Options) -> str:
+    return options.cni_conf_dir or (cnifiles.CONFIGURATIONS if options.disable_default_cni else "")
+
+
+def _configure_node_view(options: Options, layout: Layout) -> None:
+    """Have the kubelet read the node's mounts, and the CNI configuration that a pod has installed on the node."""
+    mounts = {mount.inside: mount.outside for mount in options.node_mounts}
+    configurations = _cni_configurations(options)
+    is_mounted = any(Path(configurations).is_relative_to(inside) for inside in mounts)
+    own = cnifiles.find(layout.cni_files, configurations)
+    if own and not is_mounted and cnifiles.shares_machine(layout.root):
+        mounts[configurations] = str(own)
+        if not options.cni_conf_dir:  # with that flag, the machine's directory counts until this one exists
+            layout.make()
+            own.mkdir(parents=True, exist_ok=True)
+    _nodeview.configure(mounts, layout.root)
+
+
+def _cni_plugins(options: Options, layout: Layout) -> Plugins | None:
+    """Return where the node's CNI plugins and their files are, or None if it has the built-in pod network."""
+    configurations = _cni_configurations(options)
+    if not configurations:
+        return None
+    programs = [str(_nodeview.find(directory)) for directory in options.cni_bin_dir]
+    if not cnifiles.shares_machine(layout.root):
+        return Plugins(configurations, tuple(programs))
+    # What a DaemonSet installs comes first, and the machine provides the reference plugins.
+    installed = [directory for directory in options.cni_bin_dir if cnifiles.is_known(directory)]
+    mounts = {mount.inside: mount.outside for mount in options.node_mounts if cnifiles.is_known(mount.inside)}
+    mounts |= {PUBLIC_ROOT: str(layout.root), PUBLIC_LOGS: str(layout.logs.parent)}
+    return Plugins(configurations, (*installed, *map(cnifiles.reachable, programs)), str(layout.cni_files), mounts)
+
+
 async def run(options: Options, world: World = MACHINE) -> int:
     """Connect to the runtime and the API server, and run a kubelet until cancelled."""
     from minik8s.componentbase.linux.privileges import has_root
 
     enter(world)
     config = Config.load(options.kubeconfig)
-    mounts = {mount.inside: mount.outside for mount in options.node_mounts}
-    _nodeview.configure(mounts, Path(options.root_dir).resolve())
+    layout = Layout(options.root_dir)
+    _configure_node_view(options, layout)
     if _containerized.is_enabled():
         try:
             rootdir.share(Path(options.root_dir))
         except OSError as error:
             log.error("cannot share the root directory with the container engine: %s", error)
             return 1
-    cni_bin_dirs = tuple(str(_nodeview.find(directory)) for directory in options.cni_bin_dir)
     runtime, images = connect(
         options.runtime_endpoint,
         node_name=options.node_name,
@@ -519,7 +555,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
         image_dir=options.image_dir,
         pod_infra_container_image=options.pod_infra_container_image,
         log_limits=LogLimits(options.log_max_size, options.log_max_files),
-        cni=Plugins(options.cni_conf_dir, cni_bin_dirs) if options.cni_conf_dir else None,
+        cni=_cni_plugins(options, layout),
     )
     if options.runtime_endpoint.startswith("native"):
         images = loopback_registry.around(images, options.machine_registries)

@@ -24,6 +24,7 @@ class Layout:
         self.logs = self.root / "logs" / "pods"
         self.log_links = self.root / "logs" / "containers"
         self.host_paths = self.root / "host-paths"  # hostPath volumes that cannot be created on the machine
+        self.cni_files = self.root / "cni-files"  # network plugins' files, if the node shares its machine
         self.plugin_sockets = self.root / "plugins_registry"  # plugin registration sockets
         self.csi = self.root / "plugins" / "kubernetes.io" / "csi"  # staged CSI volumes
         self.devices = self.root / "dra_manager_state"  # the checkpoint of prepared DRA claims

@@ -187,6 +187,9 @@ class Options(Connecting, TlsOptions, Logging):
     pod_cidr: str = flag("", "CIDR of this node's pods; defaults to the Node's podCIDR")
     cluster_cidr: str = flag("", "CIDR of all pods; traffic that leaves it is masqueraded")
     cni_conf_dir: str = flag("", "directory of CNI configurations; empty selects the built-in pod network")
+    disable_default_cni: bool = flag(
+        False, "leave the pod network, with its routes and masquerading, to a plugin in the node's /etc/cni/net.d"
+    )
     cni_bin_dir: tuple[str, ...] = several("/opt/cni/bin,/usr/lib/cni", "directories of CNI plugin binaries")
     cluster_dns: tuple[str, ...] = several("", "addresses of the cluster's DNS server")
     cluster_domain: str = flag("cluster.local", "the cluster's DNS domain")

@@ -1,4 +1,4 @@
-"""The output of ``mk8s node add``, ``node remove`` and ``node shell``."""
+"""The output of ``mk8s node add``, ``node remove``, ``node shell`` and ``node cp``."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import membership
+from minik8s.cluster.operations import membership, nodecopy
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
@@ -18,7 +18,7 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import NameOptions, NodeRemoveOptions, NodeShellOptions
+    from minik8s.cli.options.commands import NameOptions, NodeCpOptions, NodeRemoveOptions, NodeShellOptions
 
 
 def add(argv: list[str]) -> int:
@@ -36,6 +36,10 @@ def shell(argv: list[str]) -> int:
         return membership.enter(home, options.node.removeprefix("node/"), argv[dash + 1 :])
 
     return _run_reporting_errors(enter, parser_for("node shell").parse_args(argv[:dash]))
+
+
+def copy(argv: list[str]) -> int:
+    return _run_reporting_errors(_copy, parser_for("node cp").parse_args(argv))
 
 
 def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOptions) -> int:
@@ -58,6 +62,13 @@ def _add(home: Home, options: NameOptions) -> int:
     can_start_it = selection.CLONE_VARIABLE not in os.environ
     print(f"node/{node} {'added' if can_start_it else 'declared'}")
     return 0
+
+
+def _copy(home: Home, options: NodeCpOptions) -> int:
+    node, _, path = options.destination.partition(":")
+    if not node or not path:
+        raise ClusterError(f"{options.destination}: name the destination as NODE:PATH; this copies only to a node")
+    return nodecopy.copy(home, options.source, node.removeprefix("node/"), path)
 
 
 def _remove(home: Home, options: NodeRemoveOptions) -> int:

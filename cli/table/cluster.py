@@ -306,6 +306,15 @@ machine's own address; needs --listen
         flags=_NAME,
     ),
     Command(
+        "node cp",
+        "local.nodes:copy",
+        "Copy a file or directory to a node",
+        description="Copy a file or directory of this machine to a node, where the hostPath volumes of pods find it.",
+        argument="source='' <SOURCE>: the file or directory; DIRECTORY/. stands for its contents\n"
+        "--destination='' <NODE:PATH>: the node, and the path on it",
+        flags=_NAME,
+    ),
+    Command(
         "join",
         "local.join:join",
         "Join this machine to a cluster that runs on another machine",

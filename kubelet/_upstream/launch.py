@@ -2,18 +2,24 @@
 
 import json
 import os
+import shutil
 import socket
 import sys
 import time
 from pathlib import Path
 
+from minik8s.kubelet import cnifiles
 from minik8s.kubelet.cri.api import LinuxResources, RuntimeServiceError
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.network.cni import plugin
 
 _LISTENER_SECONDS = 120.0
+#: Where containerd finds its shims again after a restart.
+_SHIM_SOCKETS = Path("/run/containerd")
+_MACHINE_PLUGINS = f"{cnifiles.PROGRAMS}:/usr/lib/cni"
 #: Directories that no flag moves. Each kubelet gets its own, so that it disturbs no other on this machine.
 _FIXED_DIRECTORIES = ("/var/lib/kubelet/device-plugins", "/var/log/containers")
 #: The kubelet sets these for the whole machine unless they already have these values. It is shown files that do.
@@ -43,7 +49,21 @@ def prepare(flags: list[str]) -> list[str]:
         added.append(f"--config={_write_configuration(home)}")
     _share_mounts(root)
     _enter_mount_namespace(home / "private")
+    if paths.cni_files.exists():  # the kubelet creates the directories of hostPath volumes
+        cnifiles.enter(paths.cni_files, {}, shared=root)
     return added
+
+
+def prepare_runtime(paths: ContainerdPaths) -> None:
+    """Prepare this process to become the containerd of a node whose network plugin is the user's. Raises OSError."""
+    programs = paths.cni_files / cnifiles.PROGRAMS.lstrip("/")
+    programs.mkdir(parents=True, exist_ok=True)
+    for name in plugin.STANDARD:  # containerd searches only one directory
+        if not (programs / name).exists() and (source := shutil.which(name, path=_MACHINE_PLUGINS)):
+            os.replace(shutil.copy(source, programs / f".{name}"), programs / name)
+    _SHIM_SOCKETS.mkdir(mode=0o711, exist_ok=True)
+    _share_mounts(paths.home)  # the pods' network namespaces are mounted there, and outlive this process
+    cnifiles.enter(paths.cni_files, {}, shared=paths.home)
 
 
 def _await_listener(path: Path, seconds: float = _LISTENER_SECONDS) -> None:

@@ -1,6 +1,6 @@
 """The interface between container runtimes and pod network implementations (see :mod:`.factory`)."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from minik8s.kubelet.cri.api import PodSandboxConfig
@@ -8,10 +8,16 @@ from minik8s.kubelet.cri.api import PodSandboxConfig
 
 @dataclass(frozen=True, slots=True)
 class Plugins:
-    """The directories of CNI configuration files and plugin binaries."""
+    """The directories of CNI configuration files and plugin binaries.
+
+    ``node_files`` and ``node_mounts`` are the files that the plugins see (:func:`kubelet.cnifiles.enter`), if the node
+    shares its machine.
+    """
 
     configurations: str
     programs: tuple[str, ...]
+    node_files: str = ""
+    node_mounts: dict[str, str] = field(default_factory=dict)
 
 
 class Network(Protocol):

@@ -8,6 +8,7 @@ import posixpath
 from collections.abc import Sequence
 from pathlib import Path
 
+from minik8s.kubelet import cnifiles
 from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
 from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount, _normalize
 
@@ -24,9 +25,15 @@ class NodeFiles(HostPaths):
     - ``/var/lib/kubelet`` and ``/var/log`` are in the kubelet's root directory. A path below ``/var/log`` that exists
       on the machine, such as its journal, is still the machine's.
     - A path that the kubelet may not create on the machine is created in ``layout.host_paths``.
+    - With ``cni_files``, the directories of network plugins are in that one. ``runs_plugins`` says that the kubelet
+      calls such plugins, which may keep their state under any name (:func:`cnifiles.find`).
     """
 
-    def __init__(self, mounts: Sequence[NodeMount], layout: Layout) -> None:
+    def __init__(
+        self, mounts: Sequence[NodeMount], layout: Layout, cni_files: Path | None = None, *, runs_plugins: bool = False
+    ) -> None:
+        self._cni_files = cni_files
+        self._runs_plugins = runs_plugins
         self._logs = NodeMount(PUBLIC_LOGS, str(layout.logs.parent))
         self._own = layout.host_paths
         node = [
@@ -41,13 +48,21 @@ class NodeFiles(HostPaths):
         mount = self._mount(path)
         if mount is self._logs and path != PUBLIC_LOGS and os.path.lexists(path):
             return Path(path)
-        if mount is None and not os.path.lexists(path) and os.path.lexists(node_path := self._own_path(path)):
+        if mount is not None:
+            return super().find(name)
+        if self._cni_files and (node_path := cnifiles.find(self._cni_files, path)):
             return node_path
-        return super().find(name)
+        if not os.path.lexists(path) and os.path.lexists(node_path := self._own_path(path)):
+            return node_path
+        state = cnifiles.find(self._cni_files, path, any_state=True) if self._cni_files and self._runs_plugins else None
+        return state or Path(name)
 
     def place(self, name: str, kind: str) -> Path:
         machine_path = self.find(name)
         if kind not in _CREATING_TYPES or self._mount(_normalize(name)) is not None:
+            return machine_path
+        if self._cni_files and machine_path.is_relative_to(self._cni_files):
+            machine_path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             return machine_path
         if os.path.lexists(machine_path) or os.access(existing_parent(machine_path), os.W_OK | os.X_OK):
             return machine_path
@@ -55,6 +70,14 @@ class NodeFiles(HostPaths):
         log.info("hostPath %s cannot be created on this machine, so this node keeps it in %s", name, node_path)
         node_path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         return node_path
+
+    def own_place(self, name: str) -> Path | None:
+        """Return where to put a file that only this node is to have at ``name``; None if the machine has that path."""
+        path = _normalize(name)
+        found = self.find(path)
+        if found != Path(path) or self._mount(path) not in (None, self._logs):
+            return found
+        return None if os.path.lexists(path) else self._own_path(path)
 
     def below(self, name: str) -> list[NodeMount]:
         prefix = _normalize(name).rstrip("/") + "/"

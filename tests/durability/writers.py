@@ -287,5 +287,5 @@ READ_ONLY = {
     *("get", "explain", "describe", "logs", "attach", "exec", "port-forward", "proxy", "events", "wait", "diff"),
     *("cluster-info", "top node", "top pod", "auth can-i", "auth whoami", "api-resources", "api-versions", "version"),
     *("config current-context", "config get-clusters", "config get-contexts", "config get-users", "config view"),
-    *("completion", "plugin list", "node shell", "learn", "learn solution", "learn replay"),
+    *("completion", "plugin list", "node shell", "node cp", "learn", "learn solution", "learn replay"),
 }

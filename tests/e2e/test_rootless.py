@@ -196,9 +196,9 @@ def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     eventually(lambda: asked("http://web") in pods, "all is as before")
 
 
-@pytest.fixture(scope="module")
-def nobodys() -> Iterator[Running]:
-    """Yield a shared cluster that runs as the user ``nobody``."""
+@contextlib.contextmanager
+def as_nobody(name: str) -> Iterator[Running]:
+    """Yield a cluster of the user ``nobody``, for the block to start, and remove it afterwards."""
     with tempfile.TemporaryDirectory(prefix="mk8s-nobody-", dir="/var/tmp") as home:
         shutil.chown(home, "nobody")
         become = (
@@ -213,16 +213,25 @@ def nobodys() -> Iterator[Running]:
             "sh",
             home,
         )
-        made = Running(Path(home, "home"), "nobodys", become)
-        reserved = Path(f"/run/mk8s-of-{os.getpid()}.lock")
-        reserved.write_text(f"{os.getpid()} {os.stat('/proc/self/ns/net').st_ino} {_ROOTS}\n")
+        made = Running(Path(home, "home"), name, become)
         try:
-            made.up()
             yield made
         finally:
-            reserved.unlink()
             made.mk8s("down", "--name", made.name, "--purge")
         assert not made.home.path.exists()
+
+
+@pytest.fixture(scope="module")
+def nobodys() -> Iterator[Running]:
+    """Yield a shared cluster that runs as the user ``nobody``."""
+    reserved = Path(f"/run/mk8s-of-{os.getpid()}.lock")
+    reserved.write_text(f"{os.getpid()} {os.stat('/proc/self/ns/net').st_ino} {_ROOTS}\n")
+    try:
+        with as_nobody("nobodys") as made:
+            made.up()
+            yield made
+    finally:
+        reserved.unlink()
 
 
 def test_the_fixture_sees_a_rootless_cluster_healthy(prefix: tuple[str, ...], tmp_path: Path) -> None:

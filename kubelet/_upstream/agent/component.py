@@ -32,6 +32,7 @@ class Options(Connecting, Logging):
     hostname_override: str = flag("", "name of this node", required=True)
     containerd_home: str = flag("", "the --home of the node's containerd", required=True)
     cluster_cidr: str = flag("", "CIDR of all pods; traffic that leaves it is masqueraded")
+    disable_default_cni: bool = flag(False, "leave the pod network to another plugin, and only provide the images")
     healthz_bind_address: str = flag("127.0.0.1", "address of the health endpoint")
     healthz_port: int = flag(10246, "port of the health endpoint")
 
@@ -79,9 +80,10 @@ class _NodeFollower:
         cidrs = (self._nodes.get(name) or {}).get("spec", {}).get("podCIDRs")
         if not cidrs:
             return
-        self._network.pod_cidr = ",".join(cidrs)
-        await self._network.joined()
-        await routes.sync(self._nodes.list(), node_name=name, cluster_cidr=self._options.cluster_cidr)
+        if not self._options.disable_default_cni:
+            self._network.pod_cidr = ",".join(cidrs)
+            await self._network.joined()
+            await routes.sync(self._nodes.list(), node_name=name, cluster_cidr=self._options.cluster_cidr)
         self.problem = None
 
 

@@ -20,6 +20,7 @@ def main(argv: list[str] | None = None) -> int:
     target.add_argument("--endpoint", help="with --purge: the socket of another one, which goes on")
     parser.add_argument("--metrics-address", default="", help="where it serves /v1/metrics")
     parser.add_argument("--upstream-kubelet", action="store_true", help="serve one node, whose kubelet is upstream's")
+    parser.add_argument("--disable-default-cni", action="store_true", help="call the CNI plugins on that node")
     parser.add_argument("--registry-hosts", default="", help="directory to read instead of /etc/containerd/certs.d")
     parser.add_argument("--root-dir", help="with --purge: the kubelet's --root-dir")
     parser.add_argument(
@@ -41,7 +42,12 @@ def main(argv: list[str] | None = None) -> int:
             rootless=bool(other_users()),
             agent=options.upstream_kubelet,
             hosts=options.registry_hosts,
+            own_cni=options.disable_default_cni,
         )
+        if options.disable_default_cni:
+            from minik8s.kubelet._upstream import launch
+
+            launch.prepare_runtime(paths)
         if other_users():
             from minik8s.kubelet.cri.containerd import rootless
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from minik8s.kubelet import cnifiles
 from minik8s.kubelet.cri.containerd import _runchook, plugin, rootlessrunc
 from minik8s.kubelet.cri.remote.images import PAUSE
 
@@ -54,6 +55,11 @@ class ContainerdPaths:
         return self.home / "cni" / "net.d"
 
     @property
+    def cni_files(self) -> Path:
+        """The node's files (:mod:`kubelet.cnifiles`), if a plugin of the user's provides its pod network."""
+        return self.home / "cni-files"
+
+    @property
     def agent(self) -> Path:
         """The socket of the agent beside upstream's kubelet (:mod:`kubelet._upstream.agent`)."""
         return self.home / "network.sock"
@@ -67,7 +73,15 @@ class ContainerdPaths:
         return self.home / "root" / "io.containerd.content.v1.content" / "blobs" / digest.replace(":", "/")
 
 
-def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False, hosts: str = "") -> str:
+def text(
+    places: ContainerdPaths,
+    metrics: str,
+    *,
+    rootless: bool = False,
+    agent: bool = False,
+    hosts: str = "",
+    own_cni: bool = False,
+) -> str:
     """Return the text of containerd's ``config.toml``. ``metrics`` is the address on which containerd serves metrics.
 
     It uses config version 2, the only one that every containerd from 1.6 to 2.x reads. Each release ignores the
@@ -109,8 +123,8 @@ runtime_type = "io.containerd.runc.v2"
 options = {{ SystemdCgroup = false, BinaryName = {toml(str(places.runc) if rootless or agent else "")} }}
 
 [plugins."io.containerd.grpc.v1.cri".cni]
-bin_dir = {toml(str(places.plugins))}
-conf_dir = {toml(str(places.networks))}
+bin_dir = {toml(cnifiles.PROGRAMS if own_cni else str(places.plugins))}
+conf_dir = {toml(cnifiles.CONFIGURATIONS if own_cni else str(places.networks))}
 
 [plugins."io.containerd.grpc.v1.cri".registry]
 config_path = {toml(":".join(registries))}
@@ -126,13 +140,23 @@ disable = true
 
 
 def write(
-    places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False, hosts: str = ""
+    places: ContainerdPaths,
+    metrics: str,
+    *,
+    rootless: bool = False,
+    agent: bool = False,
+    hosts: str = "",
+    own_cni: bool = False,
 ) -> None:
-    """Write containerd's configuration and plugins. ``agent``: it serves one node, whose kubelet is upstream's."""
+    """Write containerd's configuration and plugins. ``agent``: it serves one node, whose kubelet is upstream's.
+
+    With ``own_cni`` it calls the plugins that the user installs on that node, and not ours.
+    """
     if len(os.fsencode(places.socket)) > _MAX_SOCKET:
         raise ValueError(f"{places.socket}: the path of containerd's socket may have {_MAX_SOCKET} bytes")
     places.home.mkdir(mode=0o700, parents=True, exist_ok=True)
-    places.config.write_text(text(places, metrics, rootless=rootless, agent=agent, hosts=hosts), encoding="utf-8")
+    config = text(places, metrics, rootless=rootless, agent=agent, hosts=hosts, own_cni=own_cni)
+    places.config.write_text(config, encoding="utf-8")
     if rootless or agent:
         program = [_runchook.__file__, str(places.agent)] if agent else [rootlessrunc.__file__]
         hook = shlex.join([sys.executable, "-I", "-S", *program])

@@ -4,9 +4,11 @@ a config change.
 The record is written before the first ``ADD`` and removed after the last ``DEL``.
 """
 
+import logging
 import os
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -15,9 +17,13 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.host import statefile
+from minik8s.kubelet import cnifiles
+from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.network.cni import plugin
 from minik8s.kubelet.network.cni.configuration import Configuration, offered
 from minik8s.kubelet.network.cni.plugin import PluginError
+
+logger = logging.getLogger(__name__)
 
 #: The fields whose key in the record differs from their name.
 _STORED_NAMES = {"capability_args": "told"}
@@ -31,6 +37,7 @@ class Attachment:
     ``namespace`` is the path of the sandbox's network namespace.
     ``pod`` is the value of ``CNI_ARGS``.
     ``capability_args`` become each plugin's ``runtimeConfig``, such as port mappings.
+    ``node_files`` and ``node_mounts`` are those of :class:`kubelet.network.interface.Plugins`.
     """
 
     sandbox: str
@@ -43,6 +50,8 @@ class Attachment:
     result: Any = None
     ip: str = ""
     lock: threading.Lock = field(default_factory=threading.Lock)  # ADD and DEL of a sandbox never overlap
+    node_files: str = ""
+    node_mounts: dict[str, str] = field(default_factory=dict)
 
     def add(self, file: Path) -> None:
         """Call ``ADD`` on each plugin in order, and save the result to ``file``."""
@@ -80,7 +89,15 @@ class Attachment:
             "CNI_IFNAME": plugin.INTERFACE,
             "CNI_ARGS": self.pod,
         }
-        return plugin.call(command, config, self.programs, variables)
+        if not self.node_files:
+            return plugin.call(command, config, self.programs, variables)
+
+        def call_among_node_files() -> Any:
+            cnifiles.enter(Path(self.node_files), self.node_mounts)
+            return plugin.call(command, config, self.programs, variables)
+
+        with ThreadPoolExecutor(1) as thread:  # the mount namespace ends with it
+            return thread.submit(call_among_node_files).result()
 
     @contextmanager
     def _netns_path_for_del(self) -> Iterator[str]:
@@ -123,8 +140,25 @@ def purge(state_dir: Path) -> list[str]:
     problems = []
     if (state_dir / "cni").is_dir():
         for sandbox, attachment in load(state_dir / "cni").items():
+            file = state_dir / "cni" / f"{sandbox}.json"
+            if attachment.node_files:
+                with ThreadPoolExecutor(1) as thread:
+                    thread.submit(_delete_without_network, attachment, file).result()
+                continue
             try:
-                attachment.delete(state_dir / "cni" / f"{sandbox}.json")
+                attachment.delete(file)
             except (PluginError, OSError) as error:
                 problems.append(f"network of sandbox {sandbox[:12]}: {error}")
     return problems
+
+
+def _delete_without_network(attachment: Attachment, file: Path) -> None:
+    """Call ``DEL`` in an empty network namespace, which this thread keeps, so that no plugin changes the machine's.
+
+    The node's links and rules end with the node. So a plugin that fails, for want of the API server, leaves nothing.
+    """
+    try:
+        syscalls.unshare(syscalls.CLONE_NEWNET)
+        attachment.delete(file)
+    except (PluginError, OSError) as error:
+        logger.warning("network of sandbox %s: %s", attachment.sandbox[:12], error)

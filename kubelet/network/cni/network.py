@@ -126,6 +126,8 @@ class CNINetwork:
             programs = list(self._plugins.programs)
             inode = os.stat(namespace).st_ino
             attachment = Attachment(sandbox, network, programs, namespace, inode, pod, requested)
+            attachment.node_files = self._plugins.node_files
+            attachment.node_mounts = self._plugins.node_mounts
             self._attachments[sandbox] = attachment
             await asyncio.to_thread(attachment.add, self._file(sandbox))
         except (PluginError, ValueError, OSError) as error:

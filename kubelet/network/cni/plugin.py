@@ -15,6 +15,8 @@ import orjson
 from minik8s.componentbase.linux import syscalls
 
 INTERFACE = "eth0"
+#: The reference plugins that others build on.
+STANDARD = ("bandwidth", "bridge", "host-local", "loopback", "portmap", "ptp")
 _SECONDS = 60.0
 _MAX_OUTPUT_BYTES = 1 << 20
 _MAX_ERROR_CHARACTERS = 1000
@@ -29,7 +31,8 @@ def call(command: str, settings: dict[str, Any], programs: Sequence[str], variab
     kind = settings["type"]
     program = next((path for folder in programs if (path := Path(folder, kind)).is_file()), None)
     if program is None:
-        raise PluginError(f'failed to find plugin "{kind}" in path [{" ".join(programs)}]')
+        advice = "; install the CNI plugins (Debian package containernetworking-plugins)" if kind in STANDARD else ""
+        raise PluginError(f'failed to find plugin "{kind}" in path [{" ".join(programs)}]{advice}')
     environment = {**os.environ, **variables, "CNI_COMMAND": command, "CNI_PATH": ":".join(programs)}
     try:
         code, output = _run(program, orjson.dumps(settings), environment)

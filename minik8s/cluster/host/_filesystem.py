@@ -180,10 +180,11 @@ def _needs_layer(name: str) -> bool:
 def _make_directories(directory: Path) -> None:
     """Make the files of a new node. Its root appears last, so an interrupted call can be repeated."""
     etc = directory / "layers" / "etc" / "upper"
-    for name in (".", "default", "init.d", "kubernetes"):
+    for name in (".", "default", "init.d", "kubernetes", "cni"):
         _make_directory(etc / name, 0o755)
     opaque = "trusted.overlay.opaque" if has_root() else "user.overlay.opaque"
-    os.setxattr(etc / "kubernetes", opaque, b"y")  # the machine may be a kubeadm node itself
+    for name in ("kubernetes", "cni"):  # the machine may be a kubeadm node itself
+        os.setxattr(etc / name, opaque, b"y")
     # Without root, a directory of the machine's root is writable only if the layer has it already.
     local = directory / "layers" / ("usr-local/upper" if _needs_layer("usr/local") else "usr/upper/local")
     for path in (directory / "layers/usr/upper", local, local / "bin"):

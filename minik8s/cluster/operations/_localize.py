@@ -31,6 +31,8 @@ _ADDRESSES_IN_STATUS = (
 )
 #: The parts of a Node's pod CIDRs that are the same in the whole cluster.
 _POD_CIDR = re.compile(rb'"podCIDR":("\d+\.\d+\.)')
+#: Likewise for a Node's own address, which is all that moves if the user chose the pod range.
+_NODE_ADDRESS = re.compile(rb'"address":("\d+\.\d+\.)')
 _POD_CIDR6 = re.compile(rb'("fd00:10:\d+:)')
 _ENCRYPTED = b"k8s:enc:"
 _CORRUPT = (ValueError, LookupError, TypeError, AttributeError)
@@ -113,7 +115,8 @@ def _new_prefixes(values: Mapping[str, bytes], spec: Spec) -> dict[bytes, bytes]
     """Map the beginnings of the stored Nodes' pod addresses, in JSON, to those of the cluster's subnet."""
     names = [*spec.all_node_names, "hollow-1"]  # a Node that the user wrote may have any range
     nodes = b"".join(values.get(_NODES + name, b"") for name in names)
-    own = {_POD_CIDR: f'"{spec.prefix}.', _POD_CIDR6: f'"{spec.cluster_cidr6.partition("::")[0]}:'}
+    ipv4 = _NODE_ADDRESS if "pod-subnet" in spec.settings else _POD_CIDR
+    own = {ipv4: f'"{spec.prefix}.', _POD_CIDR6: f'"{spec.cluster_cidr6.partition("::")[0]}:'}
     return {match[1]: prefix.encode() for pattern, prefix in own.items() if (match := pattern.search(nodes))}
 
 

@@ -10,7 +10,7 @@ from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations import flags, images
 from minik8s.cluster.operations.up import Result, UpOptions, up
 from minik8s.cluster.planning._upstream.selection import CONTROL_PLANE
-from minik8s.cluster.planning.config import loader, nodes, settings
+from minik8s.cluster.planning.config import loader, nodes, podnetwork, settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile
@@ -67,8 +67,10 @@ class ClusterConfigFile:
             progress.note(note)
         self._fill_settings(options)
         home = Home(options.name, options.parent)
-        if home.exists() and "joined" in Spec.load(home).settings:  # only the settings of the whole cluster apply
+        stored = Spec.load(home) if home.exists() else None
+        if stored and "joined" in stored.settings:  # only the settings of the whole cluster apply
             return up(options, progress)
+        options.settings |= podnetwork.settings(self._config, stored, progress.note)
         self._fill_nodes(options)
         if options.settings["proxy"] == "nftables" and shutil.which("nft") is None:
             raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")

@@ -1,6 +1,7 @@
 """Waits until a started cluster is usable, and explains why if it does not get there."""
 
 import asyncio
+import os
 import time
 from collections.abc import Container
 from typing import TYPE_CHECKING, Any
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 _MAX_RESTARTS = 3
 #: Seconds for one health request while starting. A slow answer is still an answer, and a retry would only add load.
 _REQUEST_TIMEOUT = 60.0
+_REFERENCE_PLUGINS = ("/opt/cni/bin", "/usr/lib/cni")
 
 
 def await_usable(
@@ -102,8 +104,7 @@ async def _await_stages(
         nodes = await _nodes_ready(spec, client, began, alive, deadline)
     if spec.bridged:
         network.sync_routes(spec, nodes)
-    if count := len(spec.node_names):
-        progress.done("node is Ready" if count == 1 else f"{count} nodes are Ready")
+    _report_nodes(spec, nodes, progress)
     if "hollow" in spec.settings:
         from minik8s.cluster.operations import hollow
 
@@ -112,6 +113,18 @@ async def _await_stages(
         await all_healthy(home, plan_.processes, deadline, excused)
     if has_upstream_api:
         await switching.retire_node_routes(client)
+
+
+def _report_nodes(spec: Spec, nodes: list[dict[str, Any]], progress: Progress) -> None:
+    count = len(spec.node_names)
+    subject = "node is" if count == 1 else f"{count} nodes are"
+    if spec.has_own_cni and not all(map(is_ready, nodes)):
+        progress.done(f"{subject} registered")
+        progress.note(f"a node is NotReady until a network plugin runs on it: install one for {spec.cluster_cidr}")
+        if not any(os.path.exists(f"{directory}/portmap") for directory in _REFERENCE_PLUGINS):
+            progress.note("most need the CNI reference plugins: sudo apt-get install containernetworking-plugins")
+    elif count:
+        progress.done(f"{subject} Ready")
 
 
 def _poll_interval(began: float, shortest: float) -> float:
@@ -134,7 +147,10 @@ async def _api_ready(client: "Client") -> None:
 async def _nodes_ready(
     spec: Spec, client: "Client", began: float, alive: set[str], deadline: Deadline
 ) -> list[dict[str, Any]]:
-    """Wait until all nodes are Ready with a live kubelet and the default ServiceAccount exists. Return the Nodes."""
+    """Wait until all nodes are Ready with a live kubelet and the default ServiceAccount exists. Return the Nodes.
+
+    Nodes that wait for a network plugin of the user's need only be registered.
+    """
     from minik8s.kubeclient import InformerFactory
 
     informers = InformerFactory(client)
@@ -147,7 +163,9 @@ async def _nodes_ready(
 
     def ready(name: str) -> bool:
         node = nodes.get(name)
-        if node is None or not is_ready(node) or (spec.bridged and not node.get("spec", {}).get("podCIDR")):
+        if node is None or (spec.bridged and not node.get("spec", {}).get("podCIDR")):
+            return False
+        if not is_ready(node) and not spec.has_own_cni:
             return False
         # After a resume the stored Node is still Ready, so check that its Lease is fresh.
         lease = leases.get(f"kube-node-lease/{name}")

@@ -236,6 +236,8 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         tls_private_key_file=home.pki / f"kubelet-{node}-server.key",
         client_ca_file=home.pki / "ca.crt",
     )
+    if spec.has_own_cni:
+        kubelet_flags += flags_of(disable_default_cni="true")
     has_kernel_rules = spec.bridged and spec.iptables  # then the node has its own network, and Services bind no ports
     proxy_flags = flags_of(
         kubeconfig=home.kubeconfigs / f"proxy-{node}",

@@ -4,7 +4,7 @@ import contextlib
 from ipaddress import IPv4Network
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.host.networking import network, podsubnet, ports
 from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
@@ -31,6 +31,8 @@ def allocate_network(
         stored_addresses = _addresses_in_store(spec)
         if has_host_bridge:
             _allocate_subnet(spec, home, neighbours, running, options, progress)
+        if "pod-subnet" in spec.settings and not running:
+            podsubnet.check_free(spec, str(home.path))
         taken = reservations.ports(supervisor_pid) | {port for other in neighbours for port in other.ports.values()}
         _allocate_ports(spec, taken, running, options, progress)
         if home.exists() and _addresses_in_store(spec) != stored_addresses:
@@ -74,6 +76,8 @@ def _allocate_subnet(
         return
 
     def user_of(subnet: str) -> str:
+        if "pod-subnet" in spec.settings and IPv4Network(subnet).overlaps(IPv4Network(spec.cluster_cidr)):
+            return "networking.podSubnet"
         names = [other.name for other in neighbours if other.subnet == subnet]
         return f"cluster {names[0]}" if names else network.clash(subnet, routes)
 

@@ -38,6 +38,8 @@ def preflight(startup: Startup) -> None:
         _check_publishing(spec)
     if not _running_components(startup.home):  # running nodes keep the rules that they have
         spec.iptables = network.has_iptables()
+    if spec.has_own_cni:
+        _check_own_cni(spec, startup.netns_error)
     if not options.adopt_running:
         accept_less = startup.stored is not None or options.runtime is not None
         hostchecks.preflight(spec, startup.netns_error, startup.progress, accept_less=accept_less)
@@ -45,6 +47,16 @@ def preflight(startup: Startup) -> None:
         from minik8s.cluster.planning._upstream import checks
 
         checks.preflight(spec, startup.home)
+
+
+def _check_own_cni(spec: Spec, netns_error: str) -> None:
+    field = "networking.disableDefaultCNI"
+    if not spec.bridged:
+        raise ClusterError(f"{field} needs nodes with networks of their own, and {netns_error}")
+    if not spec.iptables:
+        raise ClusterError(f"{field} needs iptables (Debian package iptables)")
+    if spec.runtime == "containerd":
+        raise ClusterError(f"{field} does not go with --runtime containerd, whose nodes share one CNI configuration")
 
 
 def _check_publishing(spec: Spec) -> None:

@@ -60,6 +60,7 @@ _IFA_LOCAL = 2
 _RTA_DST = 1
 _RTA_OIF = 4
 _RTA_GATEWAY = 5
+_RTA_PRIORITY = 6
 _RTA_MULTIPATH = 9
 _RTA_TABLE = 15
 _FRA_IIFNAME = 3
@@ -119,6 +120,8 @@ class Route:
     #: Equal-cost next hops, in place of ``gateway``.
     hops: tuple[Address, ...] = ()
     table: int = _RT_TABLE_MAIN
+    #: Of several routes to one network, the lowest metric wins. It is written, but not read back.
+    metric: int = 0
 
 
 def _number(value: int) -> bytes:
@@ -336,4 +339,6 @@ class Rtnetlink(Netlink):
             body += attribute(_RTA_GATEWAY, route.gateway.packed)
         if route.index:
             body += attribute(_RTA_OIF, _number(route.index))
+        if route.metric:
+            body += attribute(_RTA_PRIORITY, _number(route.metric))
         return body

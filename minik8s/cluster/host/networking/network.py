@@ -24,11 +24,13 @@ from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import has_root
-from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
 _RESERVATIONS = Path(origin.SUBNET_RESERVATIONS)
 _MTU = 1500
+#: The metric of a route that gives way to any other.
+_LAST_RESORT = 1 << 20
 
 
 def netns_error() -> str:
@@ -200,7 +202,7 @@ def ensure(spec: Spec, owner: str) -> None:
 
 
 def _subnets(spec: Spec) -> list[str]:
-    return [spec.subnet, ipv6.subnet(spec)] if spec.dual else [spec.subnet]
+    return [*spec.networks, ipv6.subnet(spec)] if spec.dual else spec.networks
 
 
 def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
@@ -251,6 +253,16 @@ def _configure_node(spec: Spec, node: str) -> None:
         if spec.dual:
             netlink.add_address(uplink, ip_interface(f"{spec.node_address6(node)}/64"))
             netlink.put_route(Route(ip_network("::/0"), ip_address(ipv6.host_address(spec)), 0, BOOT))
+        if spec.has_own_cni and node in spec.node_names:
+            _leave_pods_to_plugin(spec, netlink)
+
+
+def _leave_pods_to_plugin(spec: Spec, netlink: Rtnetlink) -> None:
+    """Keep a node's packets to pods from passing the plugin by, through the host. Call in the node's namespace."""
+    for cidr in spec.cluster_cidrs.split(","):
+        netlink.put_route(Route(ip_network(cidr), None, 0, edge.PROTOCOL, UNREACHABLE, metric=_LAST_RESORT))
+    if f"-j {packetfilter.ENTRY}\n" not in run(["iptables", "-w", "5", "-t", "nat", "-S", "POSTROUTING"]):
+        run(["iptables-restore", "--wait", "5", "--noflush"], packetfilter.plugin_entry_rules(spec))
 
 
 def _is_namespace(path: Path) -> bool:
@@ -321,6 +333,8 @@ def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
     node_address = spec.node_address if version == 4 else spec.node_address6
     pod_cidrs = podnetworks.granted(nodes, addresses.network(cluster_cidr, version), family=version)
     desired = {pod_cidrs[name]: ip_address(node_address(name)) for name in spec.node_names if name in pod_cidrs}
+    if spec.has_own_cni and spec.node_names and version == 4:  # a plugin need not keep to the podCIDRs
+        desired.setdefault(ip_network(cluster_cidr), ip_address(node_address(spec.node_names[0])))
     with configuring() as netlink:
         bridge = index_of(netlink, spec.bridge)
         other_gateways = (None, ip_address(node_address("gateway-0")))

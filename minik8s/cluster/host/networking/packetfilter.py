@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from minik8s.componentbase.linux.nftables import Chain
 
 SERVICE_CIDRS = {4: SERVICE_CIDR, 6: SERVICE_CIDR6}
+ENTRY = "MK8S-ENTRY"
 _PROHIBITED = {4: "icmp-admin-prohibited", 6: "icmp6-adm-prohibited"}
 
 
@@ -35,7 +36,7 @@ def filter_rules(spec: Spec, version: int = 4, uplinks: Sequence[str] = ()) -> s
     """
     chain = f"MK8S-{spec.slot}"
     bridge = spec.bridge
-    subnet = spec.subnet if version == 4 else ipv6.subnet(spec)
+    subnet, *pod_range = spec.networks if version == 4 else [ipv6.subnet(spec)]
     refuse = f"REJECT --reject-with {_PROHIBITED[version]}"
     return "\n".join(
         [
@@ -49,6 +50,7 @@ def filter_rules(spec: Spec, version: int = 4, uplinks: Sequence[str] = ()) -> s
             f"-A {chain} -i {bridge} -o {bridge} -j ACCEPT",
             f"-A {chain} -o {bridge} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
             f"-A {chain} -o {bridge} -j {refuse}",
+            *(f"-A {chain} -i {bridge} -s {pods} ! -d {SERVICE_CIDR} ! -o mk8s+ -j ACCEPT" for pods in pod_range),
             f"-A {chain} -i {bridge} ! -s {subnet} -j {refuse}",
             f"-A {chain} -i {bridge} -d {SERVICE_CIDRS[version]} -j REJECT",
             # Traffic to another cluster is left for that cluster's chain to reject, whichever chain comes first.
@@ -56,11 +58,24 @@ def filter_rules(spec: Spec, version: int = 4, uplinks: Sequence[str] = ()) -> s
             "COMMIT",
             "*nat",
             f":{chain} - [0:0]",
+            *(f"-A {chain} -s {pods} ! -o {bridge} -j MASQUERADE" for pods in pod_range),
+            *(f"-A {chain} -d {pods} -j RETURN" for pods in pod_range),
             f"-A {chain} -s {subnet} ! -d {subnet} -j MASQUERADE",
             "COMMIT",
             "",
         ]
     )
+
+
+def plugin_entry_rules(spec: Spec) -> str:
+    """Return a node's nat chain ``MK8S-ENTRY`` for a pod network of the user's, as input for ``iptables-restore``.
+
+    A plugin may give a pod any address of the range, so the node at which the host or the gateway enters need not be
+    the pod's. Masquerading brings the reply back the same way.
+    """
+    sources = (spec.host_address, spec.node_address("gateway-0"))
+    rules = [f"-A {ENTRY} -s {source} -d {spec.cluster_cidr} -j MASQUERADE" for source in sources]
+    return "\n".join(["*nat", f":{ENTRY} - [0:0]", *rules, f"-A POSTROUTING -j {ENTRY}", "COMMIT", ""])
 
 
 def nftables_chains(spec: Spec, uplinks: Sequence[str] = ()) -> "dict[Chain, list[bytes]]":
@@ -72,19 +87,20 @@ def nftables_chains(spec: Spec, uplinks: Sequence[str] = ()) -> "dict[Chain, lis
     from minik8s.componentbase.linux import nftables as nft
 
     bridge = spec.bridge
-    subnet = spec.subnet
+    foreign_source = b"".join(nft.saddr(network, negate=True) for network in spec.networks)
+    foreign_destination = b"".join(nft.daddr(network, negate=True) for network in spec.networks)
     return {
         nft.Chain(bridge, "forward", nft.FORWARD): [
             nft.iifname(bridge) + nft.oifname(bridge) + nft.ACCEPT,
             nft.oifname(bridge) + nft.ESTABLISHED + nft.ACCEPT,
             nft.oifname(bridge) + nft.REJECT,
-            nft.iifname(bridge) + nft.saddr(subnet, negate=True) + nft.REJECT,
+            nft.iifname(bridge) + foreign_source + nft.REJECT,
             nft.iifname(bridge) + nft.daddr(SERVICE_CIDR) + nft.REJECT,
         ],
         nft.Chain(bridge, "output", nft.OUTPUT): [
             nft.oifname(link) + nft.daddr(SERVICE_CIDR) + nft.REJECT for link in uplinks
         ],
         nft.Chain(bridge, "postrouting", nft.POSTROUTING, nft.SRCNAT, "nat"): [
-            nft.saddr(subnet) + nft.daddr(subnet, negate=True) + nft.MASQUERADE
+            nft.saddr(network) + foreign_destination + nft.MASQUERADE for network in spec.networks
         ],
     }

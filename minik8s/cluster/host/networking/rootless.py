@@ -38,6 +38,8 @@ from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
 
 _LOOPBACK_CHAIN = "MK8S-LOOPBACK"
+#: Exempts a pod range that the user chose from the relay.
+_PODS_CHAIN = "MK8S-PODS"
 _CLUSTER_SUBNETS = "10.64.0.0/11"
 #: The routing table that gives redirected packets a route.
 _TABLE = 100
@@ -370,6 +372,9 @@ def _redirect_by_iptables() -> None:
     to_relay = f"-j REDIRECT --to-ports {EGRESS_PORT}"
     rules = f"""*nat
 :{_LOOPBACK_CHAIN} - [0:0]
+:{_PODS_CHAIN} - [0:0]
+-A PREROUTING -j {_PODS_CHAIN}
+-A OUTPUT -j {_PODS_CHAIN}
 -A PREROUTING -d {SERVICE_CIDR} -j RETURN
 -A PREROUTING {external} -p tcp {to_relay}
 -A PREROUTING {external} -p udp --dport 53 {to_relay}
@@ -381,13 +386,15 @@ COMMIT
     network.run(["iptables-restore"], rules)
 
 
-def _redirect_by_nftables(own_ports: list[int] | None) -> None:
+def _redirect_by_nftables(own_ports: list[int] | None, pod_range: str = "") -> None:
     """Write the egress redirect rules with nftables; with ``own_ports``, also those of :func:`share_loopback`."""
     from minik8s.componentbase.linux import nftables as nft
 
     loopback = "127.0.0.0/8"
     to_relay = nft.redirect(EGRESS_PORT)
     external = nft.daddr(_CLUSTER_SUBNETS, negate=True) + nft.daddr(loopback, negate=True)
+    if pod_range:
+        external += nft.daddr(pod_range, negate=True)
     tcp = nft.protocol("tcp")
     dns = nft.protocol("udp", _DNS_PORT)
     output = [external + tcp + to_relay, dns + to_relay]
@@ -409,13 +416,15 @@ def share_loopback(spec: Spec) -> None:
     ports = sorted({*spec.ports.values(), EGRESS_PORT})
     if "layout" in spec.settings:  # the API server is on a node, and its port is published on the machine
         ports.remove(spec.port("apiserver-0"))
+    pod_range = spec.settings.get("pod-subnet", "")
     if not spec.iptables:
         with network.configuring():
-            _redirect_by_nftables(ports)
+            _redirect_by_nftables(ports, pod_range)
         return
+    pod_rules = f":{_PODS_CHAIN} - [0:0]\n-A {_PODS_CHAIN} -d {pod_range} -j ACCEPT\n" if pod_range else ""
     exempt_rules = "\n".join(f"-A {_LOOPBACK_CHAIN} -p tcp --dport {port} -j RETURN" for port in ports)
     redirect_rule = f"-A {_LOOPBACK_CHAIN} -p tcp -j REDIRECT --to-ports {EGRESS_PORT}"
     network.run(
         ["iptables-restore", "--noflush"],
-        f"*nat\n:{_LOOPBACK_CHAIN} - [0:0]\n{exempt_rules}\n{redirect_rule}\nCOMMIT\n",
+        f"*nat\n:{_LOOPBACK_CHAIN} - [0:0]\n{pod_rules}{exempt_rules}\n{redirect_rule}\nCOMMIT\n",
     )

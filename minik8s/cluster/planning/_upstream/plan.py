@@ -23,7 +23,7 @@ _ONLY_OURS = {
         "enable-resource-metrics",
         "etcd-cluster-id-file",
     ),
-    "kubelet": ("cluster-cidr", "network-kubeconfig"),
+    "kubelet": ("cluster-cidr", "disable-default-cni", "network-kubeconfig"),
     "proxy": ("cluster-dns", "cluster-domain", "host-address", "pod-bridge-interface"),
 }
 #: Ports in a node's network namespace.
@@ -179,6 +179,8 @@ def _containerd(node: str, spec: Spec, home: Home) -> Process:
     """Return the node's containerd. It runs in the node's network, which is therefore that of hostNetwork pods."""
     address = f"{spec.node_address(node)}:{_CONTAINERD_PORT}"
     flags = (*flags_of(home=selection.runtime_home(home, node), metrics_address=address), "--upstream-kubelet")
+    if spec.has_own_cni:
+        flags += ("--disable-default-cni",)
     module = "minik8s.kubelet.cri.containerd"
     return Process(f"containerd-{node}", module, flags, API, f"http://{address}/v1/metrics", spec.namespace(node))
 
@@ -194,6 +196,8 @@ def _agent(node: str, spec: Spec, home: Home) -> Process:
         healthz_bind_address=address,
         healthz_port=_AGENT_PORT,
     )
+    if spec.has_own_cni:
+        flags += flags_of(disable_default_cni="true")
     ready = f"http://{address}:{_AGENT_PORT}/readyz"
     return Process(f"cni-{node}", "minik8s.kubelet._upstream.agent", flags, REST, ready, spec.namespace(node))
 

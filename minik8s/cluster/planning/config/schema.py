@@ -4,7 +4,7 @@ Fields that only matter to kind are accepted with a note (:data:`IGNORED_FIELDS`
 """
 
 import re
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, ip_network
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import (
@@ -20,6 +20,7 @@ from pydantic import (
 )
 
 from minik8s.apimachinery import hollow, hollowbehavior, names, quantity
+from minik8s.cluster.state.spec import SERVICE_CIDR
 from minik8s.componentbase.flags import duration
 
 Component = Literal["etcd", "apiserver", "scheduler", "controllers", "kubelet", "proxy"]
@@ -34,11 +35,7 @@ IGNORED_FIELDS = {
     "runtimeConfig": "all implemented APIs are always served; upstream's API server gets it",
     "containerdConfigPatches": _NO_CONTAINERD,
     "containerdConfigPatchesJSON6902": _NO_CONTAINERD,
-    "networking.podSubnet": "each cluster gets a subnet of its own, 10.64.0.0/16 or a later one; --subnet chooses it",
     "networking.serviceSubnet": "Services have 10.96.0.0/16",
-    "networking.disableDefaultCNI": (
-        "nodes connect their pods themselves, unless the kubelets have the flag cni-conf-dir"
-    ),
     "networking.dnsSearch": "pods have the search list of this machine",
     "nodes[].image": "nodes are not containers, and run minik8s's own version",
     "nodes[].gpus": "pods get no GPUs",
@@ -83,6 +80,21 @@ def _memory_amount(text: str) -> str:
     if size > _MAX_MEMORY:
         raise ValueError(f"{text!r} is more than any machine has: the most is 1Pi")
     return text
+
+
+def _pod_subnets(text: str) -> str:
+    """Check and normalize one pod range, or one of each IP family."""
+    networks = [ip_network(cidr.strip(), strict=False) for cidr in text.split(",")] if text else []
+    if networks and sorted(network.version for network in networks) not in ([4], [4, 6]):
+        raise ValueError(f"{text!r}: give one IPv4 range, such as 10.244.0.0/16")
+    for network in (network for network in networks if network.version == 4):
+        if not 8 <= network.prefixlen <= 24:
+            raise ValueError(f"{network}: each node gets a /24, so use a prefix length from 8 to 24")
+        if network.overlaps(ip_network(SERVICE_CIDR)):
+            raise ValueError(f"{network} overlaps {SERVICE_CIDR}, which Services have")
+        if network.is_loopback or network.is_multicast or network.is_reserved or not network.network_address.packed[0]:
+            raise ValueError(f"{network} has no addresses that pods can use")
+    return ",".join(map(str, networks))
 
 
 def _not_boolean(value: Any) -> Any:
@@ -164,10 +176,10 @@ class Networking(_Model):
     apiServerAddress: str = ""
     ipFamily: Literal["", "ipv4", "dual"] = ""
     kubeProxyMode: Literal["", "iptables", "nftables", "ipvs", "none"] = ""
-    # Accepted for kind, and ignored
-    podSubnet: str = ""
-    serviceSubnet: str = ""
+    podSubnet: Annotated[str, AfterValidator(_pod_subnets)] = ""
     disableDefaultCNI: bool = False
+    # Accepted for kind, and ignored
+    serviceSubnet: str = ""
     dnsSearch: list[str] | None = None
 
 

@@ -1,0 +1,42 @@
+"""Converts ``networking.podSubnet`` and ``disableDefaultCNI`` to settings. Both are fixed when a cluster is created."""
+
+from collections.abc import Callable
+from ipaddress import ip_network
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.state.spec import KIND_POD_CIDR, Settings, Spec
+
+_NODE_PREFIX = 24
+
+
+def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> Settings:
+    """Return the settings of a new cluster. A ``stored`` one keeps its own, with a note if the file has others."""
+    networking = config.networking
+    default = KIND_POD_CIDR if networking.disableDefaultCNI else ""
+    ranges = networking.podSubnet.split(",")
+    pod_range = next((cidr for cidr in ranges if "." in cidr), default)
+    if len(ranges) > 1:
+        note("the IPv6 range of networking.podSubnet has no effect: each cluster gets one of its own")
+    if stored:
+        if networking.podSubnet and pod_range != stored.cluster_cidr:
+            note(f"networking.podSubnet has no effect: this cluster was created with {stored.cluster_cidr}")
+        if networking.disableDefaultCNI != stored.has_own_cni:
+            note("networking.disableDefaultCNI cannot change: this cluster keeps the pod network that it has")
+        return {}
+    if not pod_range:
+        return {}
+    _check_size(pod_range, config)
+    if networking.disableDefaultCNI:
+        return {"pod-subnet": pod_range, "own-cni": True}
+    return {"pod-subnet": pod_range}
+
+
+def _check_size(pod_range: str, config: Cluster) -> None:
+    has_own_mask = any(flag.startswith("node-cidr-mask-size") for flag in config.flags.get("controllers", {}))
+    room = 1 << (_NODE_PREFIX - ip_network(pod_range).prefixlen)
+    nodes = len(config.nodes or ())
+    if nodes > room and not has_own_mask:
+        raise ClusterError(
+            f"networking.podSubnet {pod_range} is too small for {nodes} nodes, each of which gets a /{_NODE_PREFIX}"
+        )
