@@ -8,6 +8,8 @@ import pytest
 
 from minik8s.cluster import supervisor
 from minik8s.cluster.planning.parts import REST, Process
+from minik8s.cluster.processes import runner
+from minik8s.cluster.processes.managed import STABLE, ManagedProcess
 from minik8s.cluster.state.home import Home
 
 
@@ -19,18 +21,18 @@ def process(name, *flags):
 def host(tmp_path, monkeypatch):
     """A supervisor that has started ``a`` and ``b``."""
     host = SimpleNamespace(now=100.0, plan=[process("a"), process("b")], started=[], signals=[])
-    monkeypatch.setattr(supervisor, "time", Mock(monotonic=lambda: host.now))
-    monkeypatch.setattr(supervisor, "Handle", lambda pid: Mock(pidfd=None))
-    monkeypatch.setattr(supervisor, "guard", Mock())
-    monkeypatch.setattr(supervisor, "_reap", lambda entry: "exited with 1")
-    monkeypatch.setattr(supervisor, "_signal", lambda entry, number: host.signals.append((entry.name, number)))
+    for module in (supervisor, runner):
+        monkeypatch.setattr(module, "time", Mock(monotonic=lambda: host.now))
+    monkeypatch.setattr(supervisor, "selectors", Mock(DefaultSelector=lambda: Mock(select=lambda timeout: [])))
+    monkeypatch.setattr(runner, "Handle", lambda pid: Mock(pidfd=None))
+    monkeypatch.setattr(runner, "guard", Mock())
+    monkeypatch.setattr(ManagedProcess, "reap", lambda entry: "exited with 1")
+    monkeypatch.setattr(ManagedProcess, "send_signal", lambda entry, number: host.signals.append((entry.name, number)))
     monkeypatch.setattr(supervisor.zygote, "preload", Mock())
     monkeypatch.setattr(supervisor.zygote, "fork", lambda process, *_, **__: host.started.append(process.name))
     home = Home("mock", tmp_path)
     home.create()
     host.supervisor = supervisor.Supervisor(home, lambda home: (host.plan, bool), [])
-    host.supervisor.selector.close()
-    host.supervisor.selector = Mock(select=lambda timeout: [])
     host.supervisor.chores = {lambda: 1000.0: 1000.0}
     host.supervisor.reload()
     assert host.started == ["a", "b"]
@@ -41,7 +43,7 @@ def host(tmp_path, monkeypatch):
 
 def test_the_back_off_doubles_until_a_process_has_been_stable(host):
     entry = host.supervisor.managed["a"]
-    for uptime, delay in [(supervisor.STABLE, 0), (1, 0.1), (1, 0.2), (1, 0.4), (60, 0), (1, 0.1)]:
+    for uptime, delay in [(STABLE, 0), (1, 0.1), (1, 0.2), (1, 0.4), (60, 0), (1, 0.1)]:
         host.now += uptime
         host.supervisor._on_exit(entry)
         assert host.supervisor._timeout() == pytest.approx(delay)
@@ -68,7 +70,7 @@ def test_a_reload_touches_only_processes_that_differ(host, second, started):
 )
 def test_a_survivor_is_adopted_unless_its_flags_are_outdated(host, monkeypatch, flags, adopt_running, is_replaced):
     record = Mock(command=process("c", *flags).command)
-    monkeypatch.setattr(supervisor, "pidfile", Mock(load=lambda path: record))
+    monkeypatch.setattr(runner, "pidfile", Mock(load=lambda path: record))
     host.plan.append(process("c"))
     host.supervisor.reload(adopt_running=adopt_running)
     assert host.supervisor.managed["c"].running
@@ -78,7 +80,7 @@ def test_a_survivor_is_adopted_unless_its_flags_are_outdated(host, monkeypatch, 
 def test_status_counts_failures_until_the_process_is_stable(host):
     entry = host.supervisor.managed["a"]
     entry.failures = 2
-    for age, failures in [(1, 2), (supervisor.STABLE, 0)]:
+    for age, failures in [(1, 2), (STABLE, 0)]:
         host.now = entry.started + age
         row = next(row for row in host.supervisor.status()["processes"] if row["name"] == "a")
         assert (row["age"], row["failures"], row["waiting"]) == (age, failures, 0)

@@ -1,1 +1,1 @@
-"""The supervisor's parts: forking, pid files, health checks, log rotation and the control socket's client."""
+"""The supervisor's parts: forking, pid files, health checks, log rotation and the control socket."""
