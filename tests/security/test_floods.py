@@ -42,7 +42,7 @@ def node(request: pytest.FixtureRequest) -> Node:
     """Each runtime in turn, with small logs: a flood of a few megabytes shows what one of gigabytes does."""
     found: Node = request.getfixturevalue(request.param)
     runtime: Any = found.runtime
-    holder, name = (runtime._node, "log_limits") if request.param == "runtime" else (runtime, "_log_limits")
+    holder, name = (runtime._node, "log_limits") if request.param == "runtime" else (runtime._watcher, "_log_limits")
     assert getattr(holder, name) == LogLimits(10 * MIB, 5), "upstream's defaults"
     setattr(holder, name, LogLimits(MIB, 5))
     return found

@@ -5,7 +5,8 @@ native one; the pod's containers share its network and IPC namespaces. All objec
 node's own, so several nodes can share one engine.
 
 Calls use the ``docker`` package in threads (:mod:`.engine`). Long-lived streams (logs, events, exec, attach) run on
-the event loop (:mod:`.streams`), to avoid a thread for each. Read :mod:`.runtime` first.
+the event loop (:mod:`.streams`), to avoid a thread for each. Read :mod:`.runtime` first, then its parts:
+:mod:`._sandboxes`, :mod:`._containers` and :mod:`._watcher`.
 
 Podman serves the same API, except for what :mod:`._podman` does through its own.
 

@@ -327,3 +327,22 @@ def container_status(details: dict[str, Any]) -> api.ContainerStatus:
         finished = "Completed" if status.exit_code == 0 else "Error"
         status.reason = "OOMKilled" if state["OOMKilled"] else finished
     return status
+
+
+def stats(container: api.Container, data: dict[str, Any]) -> api.ContainerStats | None:
+    """Convert the engine's sample of a container's usage. Return None if it has exited."""
+    memory = data.get("memory_stats", {})
+    if "usage" not in memory:
+        return None
+    details = memory.get("stats", {})
+    inactive = details.get("total_inactive_file", details.get("inactive_file", 0))
+    return api.ContainerStats(
+        container.id,
+        container.metadata.name,
+        nanoseconds(data["read"]),
+        data["cpu_stats"]["cpu_usage"]["total_usage"],
+        max(0, memory["usage"] - inactive),
+        memory["usage"],
+        details.get("total_rss", details.get("anon", 0)),
+        data.get("pids_stats", {}).get("current", 0),
+    )
