@@ -64,9 +64,9 @@ def _exit_code(options: WhyOptions, results: Sequence[Diagnosis | Survey]) -> in
     return _EXIT_FINDING if options.exit_code and not all(diagnosis.healthy for diagnosis in results) else 0
 
 
-def _component(word: str, states: dict[str, str]) -> str:
+def _component(word: str, states: _stopped.States) -> str:
     """Return the local component that a word names, or an empty string if it is about objects."""
-    known = [name for name, state in states.items() if state != "partitioned"]
+    known = [name for name, each in states.items() if each.state != "partitioned"]
     name = word.removeprefix(_COMPONENT)
     matches = [name] if name in known else [component for component in known if component.startswith(f"{name}-")]
     if word.startswith(_COMPONENT) and len(matches) != 1:
@@ -74,17 +74,17 @@ def _component(word: str, states: dict[str, str]) -> str:
     return matches[0] if len(matches) == 1 and word not in ("ingress", "federation") else ""  # types too
 
 
-async def _diagnose_component(session: Session, name: str, states: dict[str, str]) -> Diagnosis:
+async def _diagnose_component(session: Session, name: str, states: _stopped.States) -> Diagnosis:
     """Diagnose a local component by its state and, if it runs, by its own readiness check."""
     state = states[name]
     problems: list[str] = []
-    if state == "running":
+    if state.state == "running":
         state, problems = await asyncio.to_thread(_stopped.readiness, session.config, name)
     result = diagnose_components(states | {name: state}, name, *_stopped.overriding(states))
     return replace(result, notes=tuple(problems), checked=("that its process runs and is ready", "the cluster's disk"))
 
 
-async def _survey(session: Session, namespace: str, stopped: dict[str, str]) -> Survey:
+async def _survey(session: Session, namespace: str, stopped: _stopped.States) -> Survey:
     """Survey a namespace or the cluster. One that is missing or unreachable is an error, not a healthy one."""
     try:
         await session.client.resource("v1", "namespaces").get(namespace or "default")
@@ -106,7 +106,7 @@ def _names_one_object(words: list[str]) -> bool:
     return len(words) == (1 if "/" in words[0] else 2)
 
 
-async def _diagnose_objects(session: Session, options: WhyOptions, stopped: dict[str, str]) -> int:
+async def _diagnose_objects(session: Session, options: WhyOptions, stopped: _stopped.States) -> int:
     """Print the diagnosis of each selected object, and return the exit code."""
     options.all = True  # "why pods" means all of them
     failures = Failures()
@@ -128,7 +128,7 @@ async def _diagnose_objects(session: Session, options: WhyOptions, stopped: dict
     return failures.report() or _exit_code(options, results)
 
 
-async def _diagnose_request(session: Session, options: WhyOptions, stopped: dict[str, str]) -> Diagnosis:
+async def _diagnose_request(session: Session, options: WhyOptions, stopped: _stopped.States) -> Diagnosis:
     """Follow a request to a URL, a Service or a pod, hop by hop."""
     target: Url | Object
     if "://" in options.words[0] and len(options.words) == 1:

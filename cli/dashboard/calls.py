@@ -135,7 +135,7 @@ class Calls:
             "namespaceChosen": bool(session.options.namespace) or session.namespace != "default",
         }
 
-    async def _stopped(self) -> dict[str, str]:
+    async def _stopped(self) -> _stopped.States:
         states = await asyncio.to_thread(_stopped.components, self._session.config)
         return states | await _stopped.locked(self._session.config, states)
 

@@ -55,7 +55,6 @@ _TRANSIENT = ("Unschedulable", "SchedulingGated", "FailedCreate", "FailedMount",
 _TRANSIENT_SECONDS = 3.0
 #: Findings that every workload has on its way up.
 _STARTING = ("NotObserved", "NotScheduled", "ContainerCreating", "PodInitializing", "NotReady")
-_PULLING = "Pulling image"
 _POD_POLL_SECONDS = 0.5
 
 
@@ -289,8 +288,9 @@ def _milestones(workload: Workload, pod: Object) -> Iterator[tuple[object, ...]]
 
 
 def _pull_messages(pod: Object) -> list[str]:
-    messages = (((c.get("state") or {}).get("waiting") or {}).get("message", "") for c in containers.statuses(pod))
-    return [message for message in messages if message.startswith(_PULLING)]
+    """Return the progress of the pod's image pulls: a container that is starting has no other message."""
+    waits = [(each.get("state") or {}).get("waiting") or {} for each in containers.statuses(pod)]
+    return [waiting["message"] for waiting in waits if waiting.get("reason") in _STARTING and waiting.get("message")]
 
 
 def find_problems(live: Object, pods: list[Object], warnings: list[Object]) -> list[Problem]:

@@ -16,7 +16,19 @@ apply some of the rules to objects that the caller already has. :mod:`.topology`
 """
 
 from minik8s.diagnosis._facts.requests import Url
-from minik8s.diagnosis.model import Diagnosis, Finding, Hop, NodeVerdict, Ref, Survey
+from minik8s.diagnosis.model import ComponentState, Diagnosis, Finding, Hop, NodeVerdict, Ref, Survey
 from minik8s.diagnosis.walk import diagnose, survey, trace_request
 
-__all__ = ["Diagnosis", "Finding", "Hop", "NodeVerdict", "Ref", "Survey", "Url", "diagnose", "survey", "trace_request"]
+__all__ = [
+    "ComponentState",
+    "Diagnosis",
+    "Finding",
+    "Hop",
+    "NodeVerdict",
+    "Ref",
+    "Survey",
+    "Url",
+    "diagnose",
+    "survey",
+    "trace_request",
+]

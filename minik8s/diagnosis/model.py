@@ -3,7 +3,7 @@
 import re
 import shlex
 import textwrap
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
@@ -18,6 +18,31 @@ _NODE_NAMES = 30
 #: A tab of the dashboard -> the command that shows the same.
 _COMMANDS = {"logs": "logs", "yaml": "edit", "events": "describe"}
 _AFFECTED_NAMES = 8
+
+
+@dataclass(frozen=True)
+class ComponentState:
+    """What is known of a component from outside the API.
+
+    ``state`` is ``running``, ``paused``, ``down``, ``partitioned``, ``not ready``, ``full`` or ``locked``. ``report``
+    says why, such as by the last line of its log. ``remedy`` is the command that starts it, or what lifts a lockout.
+    """
+
+    state: str
+    report: str = ""
+    remedy: str = ""
+
+    @classmethod
+    def _of(cls, given: "ComponentState | str") -> "ComponentState":
+        """Convert a string, which is a state, or has all the fields as earlier releases joined them."""
+        if not isinstance(given, str):
+            return given
+        state, _, rest = given.partition(": ")
+        return cls(state, *rest.split("\n", 1 if state in ("down", "locked") else 0))
+
+
+#: By the component's name.
+ComponentStates = Mapping[str, ComponentState | str]
 
 
 @dataclass(frozen=True)

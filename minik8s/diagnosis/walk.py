@@ -1,7 +1,6 @@
 """Answers the three questions: about one object, about a namespace or cluster, and about one request."""
 
 import asyncio
-from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -15,7 +14,7 @@ from minik8s.diagnosis._facts.policies import ANYBODY, Peer
 from minik8s.diagnosis._facts.requests import Answer, PodRequest, Request, Url
 from minik8s.diagnosis._facts.store import Facts, gathering, settled
 from minik8s.diagnosis._ranking import Graph, Ranking
-from minik8s.diagnosis.model import Diagnosis, Ref, Survey
+from minik8s.diagnosis.model import ComponentStates, Diagnosis, Ref, Survey
 from minik8s.kubeclient.rest import Client
 
 #: A bound on the length of a chain of owners.
@@ -29,12 +28,13 @@ _LARGE = ("ConfigMap", "Secret")
 _SHOWN = 20
 
 
-async def diagnose(client: Client, obj: Object, *, stopped: Mapping[str, str] | None = None) -> Diagnosis:
+async def diagnose(client: Client, obj: Object, *, stopped: ComponentStates | None = None) -> Diagnosis:
     """Explain the state of a live object of any kind, which must have its apiVersion and kind.
 
     Only reads, with the client's rights. A read that fails is listed in the result's ``unread``, and never raises.
     ``stopped`` gives, by name, the components that are ``paused`` or ``down``, and the ``partitioned`` nodes. If it
-    also gives those that are ``running``, the findings say whether other replicas do a stopped one's work.
+    also gives those that are ``running``, the findings say whether other replicas do a stopped one's work. A
+    :class:`ComponentState` in place of such a word adds the details.
     """
     if obj["kind"] == "Namespace" and not meta.is_deleting(obj):
         content = await survey(client, meta.name(obj), stopped=stopped)
@@ -54,7 +54,7 @@ async def diagnose(client: Client, obj: Object, *, stopped: Mapping[str, str] | 
         return result
 
 
-async def survey(client: Client, namespace: str = "", *, stopped: Mapping[str, str] | None = None) -> Survey:
+async def survey(client: Client, namespace: str = "", *, stopped: ComponentStates | None = None) -> Survey:
     """Find everything that is wrong in a namespace, or in all if it is empty. The rest is as for ``diagnose``."""
     async with gathering(client, stopped, namespace) as facts:
         objects = await _objects(facts, namespace)
@@ -79,7 +79,7 @@ async def trace_request(
     *,
     source: Object | None = None,
     send: bool = False,
-    stopped: Mapping[str, str] | None = None,
+    stopped: ComponentStates | None = None,
 ) -> Diagnosis:
     """Follow a request to a URL, Service or pod, from the pod ``source`` or else from this machine.
 
@@ -113,7 +113,7 @@ async def trace_request(
     return Diagnosis(subject, state + (f" from {Ref.from_object(source)}" if source else ""), **answer)
 
 
-def diagnose_components(states: Mapping[str, str], *names: str) -> Diagnosis:
+def diagnose_components(states: ComponentStates, *names: str) -> Diagnosis:
     """Explain some processes of a local cluster by their ``states`` alone, without asking the API server."""
     facts = Facts(None, 0, states)
     graph = Graph(Component.named(facts, name) for name in names)

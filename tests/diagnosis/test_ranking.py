@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.diagnosis._facts import federation
 from minik8s.kubeclient.federation import API_VERSION, MANAGED_BY, MANAGED_BY_LABEL, NAMESPACE
-from tests.diagnosis import cases
+from tests.diagnosis import cases, memory
 from tests.diagnosis.memory import (
     Objects,
     app,
@@ -193,6 +193,22 @@ def test_an_address_in_a_mounted_file_is_followed():
 def test_a_stopped_component_is_the_cause_for_what_depends_on_it_and_a_note_for_the_rest():
     assert outline(ask(pending(), stopped={"scheduler": "paused"}))[0] == ("Paused", "component/scheduler", None)
     assert "mk8s resume scheduler" in ask(pod(), stopped={"scheduler": "paused"}).notes[0]
+
+
+@pytest.mark.parametrize("by_pressure", [True, False])
+def test_only_an_eviction_under_pressure_leads_to_the_node(by_pressure):
+    disruption = conditions(DisruptionTarget=(True, "TerminationByKubelet", "")) if by_pressure else {}
+    evicted = pod(status={"phase": "Failed", "reason": "Evicted", **disruption})
+    answer = ask(evicted, memory.node(MemoryPressure=True))
+    assert ("MemoryPressure" in answer.text()) == by_pressure
+
+
+@pytest.mark.parametrize(("progress", "is_current"), [("", True), ("12 of 48 MB", False)])
+def test_a_failed_mount_is_history_once_an_image_is_being_pulled(progress, is_current):
+    state = {"ready": False, "state": {"waiting": {"reason": "ContainerCreating", "message": progress}}}
+    waiting = pod(state=state, status={"phase": "Pending"})
+    answer = ask(memory.warned(waiting, "FailedMount", "no disk"))
+    assert ("FailedMount" in [finding.reason for finding in answer.findings]) == is_current
 
 
 def test_a_full_disk_is_named_whatever_is_asked():

@@ -124,6 +124,7 @@ SECTIONS = (
             "diagnosis.Diagnosis": "healthy text to_json",
             "diagnosis.Survey": "healthy text to_json",
             "diagnosis.Finding": "",
+            "diagnosis.ComponentState": "",
             "diagnosis.Hop": "",
             "diagnosis.NodeVerdict": "",
             "diagnosis.Ref": "",

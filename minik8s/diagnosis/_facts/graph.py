@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import podspec, status
 from minik8s.diagnosis._facts.store import Facts, version_of
-from minik8s.diagnosis.model import Hop, Ref
+from minik8s.diagnosis.model import ComponentState, Hop, Ref
 
 #: How many objects of one relation are followed from one vertex.
 FAN_OUT = 20
@@ -159,19 +159,18 @@ class Component(Vertex):
     @classmethod
     def named(cls, facts: Facts, name: str) -> Self:
         """Return the vertex of a component."""
-        is_node = facts.stopped.get(name) == "partitioned"
+        is_node = name in facts.stopped and facts.stopped[name].state == "partitioned"
         type_meta = {"apiVersion": "v1", "kind": "Node"} if is_node else {"apiVersion": "", "kind": "Component"}
         return cls.at(facts, {**type_meta, "metadata": {"name": name}})
 
     @property
-    def state(self) -> str:
-        """``running``, ``paused``, ``down``, ``partitioned``, ``not ready``, ``full`` or ``locked``."""
-        return self.facts.stopped.get(self.name, "running").partition(": ")[0]
+    def known(self) -> ComponentState:
+        """What the caller knows of it."""
+        return self.facts.stopped.get(self.name, ComponentState("running"))
 
     @property
-    def report(self) -> str:
-        """What it says about its state."""
-        return self.facts.stopped.get(self.name, "").partition(": ")[2]
+    def state(self) -> str:
+        return self.known.state
 
     @property
     def replicas(self) -> tuple[int, int]:

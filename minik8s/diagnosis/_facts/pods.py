@@ -46,6 +46,11 @@ def _has_completed(container: Container) -> bool:
     return bool(container.ended) and not (container.is_init or container.is_running or container.waiting)
 
 
+def _is_pulling(waiting: Object) -> bool:
+    """Return whether a waiting state shows a pull's progress, which is the only message that these reasons have."""
+    return waiting.get("reason") in ("ContainerCreating", "PodInitializing") and bool(waiting.get("message"))
+
+
 class Pod(Vertex):
     """A pod."""
 
@@ -92,10 +97,15 @@ class Pod(Vertex):
     @property
     def setup_failure(self) -> Object | None:
         """The event about a failed mount or sandbox. That is history once an image is pulled or a container starts."""
-        waits = [container.waiting for container in self.containers]
-        if all(each and not each.get("message", "").startswith("Pulling image") for each in waits):
+        if all(container.waiting and not _is_pulling(container.waiting) for container in self.containers):
             return last_event(self.facts.events(self.obj), *_SETUP)
         return None
+
+    @property
+    def was_evicted_by_pressure(self) -> bool:
+        """Whether its node was short of a resource. An eviction for the pod's own limits sets no such condition."""
+        disruption = meta.get_condition(self.obj, "DisruptionTarget") or {}
+        return self.status.get("reason") == "Evicted" and disruption.get("reason") == "TerminationByKubelet"
 
     @cached_property
     def references(self) -> list[podspec.Reference]:
@@ -141,8 +151,9 @@ class Pod(Vertex):
             yield Edge(Component.named(self.facts, "scheduler"))
         if podspec.is_active(self.obj):
             yield from self.to(map(self.facts.get, [*podspec.claims(self.obj), *self._device_claims()]))
-        if self.stage in (Stage.CREATING, Stage.ORPHANED) or "node was low" in self.status.get("message", ""):
+        if self.stage in (Stage.CREATING, Stage.ORPHANED) or self.was_evicted_by_pressure:
             yield from self.to([self.facts.get(Ref("Node", self.node))])
+        # The scheduler may be upstream's, which gives its reasons only as text.
         if self.stage is Stage.REJECTED and "untolerated taint" in self.rejection:
             nodes = self.facts.all("Node")
             ailing = [node for node in nodes if "node.kubernetes.io/" in str(node["spec"].get("taints"))]

@@ -14,7 +14,7 @@ from minik8s.apimachinery.resources import RESOURCES
 from minik8s.componentbase.world import current_world
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._sockets import Sockets
-from minik8s.diagnosis.model import Ref
+from minik8s.diagnosis.model import ComponentState, ComponentStates, Ref
 from minik8s.diagnosis.reader import Reader
 from minik8s.diagnosis.records import Record
 from minik8s.kubeclient.rest import Client
@@ -61,13 +61,13 @@ class Facts:
     Without a ``reader``, only what was :meth:`given` is known.
     """
 
-    def __init__(self, reader: Reader | None, now: float, stopped: Mapping[str, str] | None = None) -> None:
+    def __init__(self, reader: Reader | None, now: float, stopped: ComponentStates | None = None) -> None:
         self.reader = reader
         self.now = now
         #: The state of each component that the caller knows of.
-        self.states = stopped or {}
+        self.states = {name: ComponentState._of(given) for name, given in (stopped or {}).items()}
         #: The same for those that do not work.
-        self.stopped = {name: state for name, state in self.states.items() if state != "running"}
+        self.stopped = {name: each for name, each in self.states.items() if each.state != "running"}
         self.is_survey = reader is not None and reader.scope is not None
         #: The object that the user named.
         self.subject: Ref | None = None
@@ -219,16 +219,13 @@ class Facts:
 
 
 @asynccontextmanager
-async def gathering(
-    client: Client, stopped: Mapping[str, str] | None, scope: str | None = None
-) -> AsyncIterator[Facts]:
+async def gathering(client: Client, stopped: ComponentStates | None, scope: str | None = None) -> AsyncIterator[Facts]:
     """Yield the facts for one question, and afterwards close the clients that were opened for it."""
     reader = Reader(client, scope)
-    for name, description in (stopped or {}).items():
-        state = description.partition(": ")[0]
-        is_silent = name.startswith("kubelet-") and state in ("paused", "down")
-        if is_silent or state == "partitioned":
-            reader.avoid_kubelet(name.removeprefix("kubelet-"), f"{name} is {state}")
     facts = Facts(reader, current_world().time(), stopped)
+    for name, each in facts.stopped.items():
+        is_silent = name.startswith("kubelet-") and each.state in ("paused", "down")
+        if is_silent or each.state == "partitioned":
+            reader.avoid_kubelet(name.removeprefix("kubelet-"), f"{name} is {each.state}")
     async with facts.resources:
         yield facts

@@ -272,31 +272,30 @@ def _quorum(up: int, total: int) -> str:
 @says(
     "it is {it.state}: {effect}", "it is cut off from the network: its pods are unreachable, and their status is stale"
 )
-@shows("its log ends with: {line}")
+@shows("its log ends with: {it.known.report}")
 @advises("{is_paused:if}Resume it: mk8s resume {it.name}")
-@advises("If it was stopped by hand, run {start}. Otherwise read its log: {obj:logs}")
+@advises("If it was stopped by hand, run {it.known.remedy}. Otherwise read its log: {obj:logs}")
 @advises("{effect:if}Read its log: {obj:logs}", "Reconnect it: mk8s partition --heal {it.name}")
 def component_stopped(it: Component) -> Seen:
     """A component is paused or down, or a node is partitioned."""
     if it.state in ("paused", "down", "partitioned"):
         effect = "" if it.state == "partitioned" else _effect(it)
-        line, _, start = it.report.partition("\n")
-        yield seen(reason=it.state.title(), effect=effect, is_paused=it.state == "paused", line=line, start=start)
+        yield seen(reason=it.state.title(), effect=effect, is_paused=it.state == "paused")
 
 
 @cause("NotReady")
-@says("it runs, but is not ready: {it.report}")
+@says("it runs, but is not ready: {it.known.report}")
 @shows("until it is, {effect}")
 @advises("{is_cut_off:if}Check server and CA in its kubeconfig (mk8s up rewrites it): {obj:logs}")
 @advises("Read its log: {obj:logs}")
 def component_not_ready(it: Component) -> Seen:
     """A component runs, but fails its readiness check, for example because it cannot reach the API server."""
     if it.state == "not ready":
-        yield seen(effect=_effect(it), is_cut_off=it.report.startswith(("apiserver failed", "informers failed")))
+        yield seen(effect=_effect(it), is_cut_off=it.known.report.startswith(("apiserver failed", "informers failed")))
 
 
 @cause("DiskFull")
-@says("{it.report}")
+@says("{it.known.report}")
 @advises("Free space on that disk. Until then the store, the logs and the nodes cannot write.")
 def disk_full(it: Component) -> Seen:
     """The disk under the cluster's folder is full."""
@@ -305,13 +304,12 @@ def disk_full(it: Component) -> Seen:
 
 
 @cause("LockedOut")
-@says("{refusal}")
+@says("{it.known.report}")
 @advises("{remedy}")
 def locked_out(it: Component) -> Seen:
     """The cluster cannot write: its store is full, a key is missing, or admission or RBAC refuses its components."""
     if it.state == "locked":
-        refusal, _, remedy = it.report.partition("\n")
-        yield seen(refusal=refusal, remedy=remedy[:1].upper() + remedy[1:])
+        yield seen(remedy=it.known.remedy[:1].upper() + it.known.remedy[1:])
 
 
 @cause("LeaseExpired")
