@@ -20,11 +20,11 @@ from minik8s.kubelet.layout import PUBLIC_ROOT
 
 CONFIGURATIONS = "/etc/cni/net.d"
 PROGRAMS = "/opt/cni/bin"
+STANDARD_DIRECTORIES = ("/etc/cni", "/opt/cni", "/var/lib/cni")
 #: These are a node's own even if the machine has them, as it does if it runs Podman or another Kubernetes.
 _DIRECTORIES = (
-    "/etc/cni",
-    "/opt/cni",
-    *(f"/var/lib/{name}" for name in ("cni", "calico", "kube-router", "weave")),
+    *STANDARD_DIRECTORIES,
+    *(f"/var/lib/{name}" for name in ("calico", "kube-router", "weave")),
     *(f"/run/{name}" for name in ("antrea", "calico", "cilium", "flannel", "istio-cni", "multus", "nodeagent")),
 )
 #: Where plugins keep their state.

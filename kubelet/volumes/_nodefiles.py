@@ -82,9 +82,12 @@ class NodeFiles(HostPaths):
     def below(self, name: str) -> list[NodeMount]:
         prefix = _normalize(name).rstrip("/") + "/"
         mounts = []
-        for path in (PUBLIC_ROOT, PUBLIC_LOGS, _POD_LOGS, _LOG_LINKS):
+        plugin_directories = cnifiles.STANDARD_DIRECTORIES if self._cni_files and self._runs_plugins else ()
+        for path in (PUBLIC_ROOT, PUBLIC_LOGS, _POD_LOGS, _LOG_LINKS, *plugin_directories):
             parent, last = posixpath.split(path)
             if path.startswith(prefix) and self.find(parent) / last != self.find(path):
+                if path in plugin_directories and self._mount(path) is None:
+                    self.find(path).mkdir(mode=0o755, parents=True, exist_ok=True)
                 mounts.append(NodeMount(path.removeprefix(prefix), str(self.find(path)), self.readonly(path)))
         return mounts
 

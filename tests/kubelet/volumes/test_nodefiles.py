@@ -133,3 +133,24 @@ async def test_mount_point_that_the_user_may_not_create_is_made_in_a_cover(tmp_p
     assert Path(found[f"/host{closed}"].host_path, "new/inner").is_dir()
     assert found[f"/host{closed}/file"] == Mount(f"/host{closed}/file", str(closed / "file"))
     assert os.listdir(closed) == ["file"]
+
+
+def with_cni_files(root: Path, *, runs_plugins: bool) -> Harness:
+    harness = node(root)
+    harness.volumes.claims.host = NodeFiles([], harness.layout, harness.layout.cni_files, runs_plugins=runs_plugins)
+    return harness
+
+
+async def test_network_plugins_directories_are_the_nodes_even_without_a_plugin(tmp_path: Path) -> None:
+    found = await mounted(with_cni_files(tmp_path, runs_plugins=False), "/etc/cni/net.d", "/var/run/flannel", "/etc")
+    assert {target: mount.host_path for target, mount in found.items()} == {
+        "/host/etc": "/etc",
+        "/host/etc/cni/net.d": str(tmp_path / "node/cni-files/etc/cni/net.d"),
+        "/host/var/run/flannel": str(tmp_path / "node/cni-files/run/flannel"),
+    }
+
+
+async def test_plugin_that_mounts_a_parent_or_an_unknown_directory_gets_the_nodes(tmp_path: Path) -> None:
+    found = await mounted(with_cni_files(tmp_path, runs_plugins=True), "/etc", "/var/lib/new-in-test")
+    assert found["/host/etc/cni"].host_path == str(tmp_path / "node/cni-files/etc/cni")
+    assert found["/host/var/lib/new-in-test"].host_path == str(tmp_path / "node/cni-files/var/lib/new-in-test")

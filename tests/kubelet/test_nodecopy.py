@@ -1,0 +1,52 @@
+"""Copying to a node that shares its machine: the copy is where hostPath volumes look, and never on the machine."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.nodecopy import copy
+from minik8s.kubelet.volumes._nodefiles import NodeFiles
+from minik8s.kubelet.volumes.hostpath import NodeMount
+
+
+@pytest.fixture
+def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> NodeFiles:
+    monkeypatch.chdir(tmp_path)
+    for name in ("site", "mapped", "machine"):
+        Path(name).mkdir()
+    Path("site/page").write_text("hello")
+    layout = Layout(str(tmp_path / "node"))
+    mounts = [NodeMount("/mapped", str(tmp_path / "mapped")), NodeMount("/fixed", str(tmp_path / "mapped"), True)]
+    return NodeFiles(mounts, layout, layout.cni_files)
+
+
+@pytest.mark.parametrize(
+    ("source", "destination", "page"),
+    [
+        ("site", "/new-in-test/", "/new-in-test/page"),
+        ("site", "/mapped", "/mapped/site/page"),
+        ("site/.", "/mapped", "/mapped/page"),
+        ("site/page", "/new-in-test/a/b", "/new-in-test/a/b"),
+        ("site/page", "/opt/cni/bin/", "/opt/cni/bin/page"),
+        ("site", "{machine}", "{machine}/site/page"),
+    ],
+)
+def test_copy_lands_where_docker_cp_puts_it(files: NodeFiles, source: str, destination: str, page: str) -> None:
+    machine = os.path.abspath("machine")
+    copy(files, source, destination.format(machine=machine))
+    assert files.find(page.format(machine=machine)).read_text() == "hello"
+    assert not os.path.lexists(page.format(machine=machine))
+
+
+def test_machines_files_and_read_only_mounts_are_not_replaced(files: NodeFiles) -> None:
+    Path("machine/page").write_text("mine")
+    with pytest.raises(OSError, match="is a path of this machine"):
+        copy(files, "site/page", os.path.abspath("machine"))
+    with pytest.raises(OSError, match="read-only"):
+        copy(files, "site/page", "/fixed/")
+    with pytest.raises(OSError, match="into itself"):
+        copy(files, ".", "/new-in-test")
+    assert Path("machine/page").read_text() == "mine"
+    assert os.listdir("mapped") == []
