@@ -1,7 +1,15 @@
 """The one name that minik8s adds to an environment: ``import minik8s.kubeclient``, ``python -m minik8s.apiserver``.
 
-In a wheel every package is below this directory. In a checkout the components and the command line are beside it, at
-the top of the repository, and are imported under the same names.
+The layout, which is explained only here:
+
+- A checkout has the components and the command line at its top, where a reader looks first: ``scheduler/``, ``cli/``.
+- It has the packages that they share in this directory: ``minik8s/kubeclient/``.
+- A wheel has all of them in this directory, so that no common name such as ``proxy`` enters a user's environment.
+- Code imports both kinds alike, as ``minik8s.scheduler`` and ``minik8s.kubeclient``. For that, in a checkout, the
+  lines below add the top of the repository to this package's search path.
+- mypy and editors do not run those lines, so :mod:`minik8s.checkout` shows them where the files are.
+
+The finder on the last line keeps the names of earlier releases working (:mod:`minik8s.compat`).
 """
 
 import os
@@ -14,7 +22,8 @@ TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy",
 #: What the command line and the fixtures say on Windows, where no other module can be imported.
 USE_WSL = "minik8s does not run on Windows itself: install WSL 2 (wsl --install), and use minik8s inside it"
 
-# Like pkgutil.extend_path(__path__, __name__). Jedi follows the links of checkout.py only if it finds that text here.
+# Like pkgutil.extend_path(__path__, __name__).
+# Jedi looks for the re-exports of checkout.py only if it finds that text here.
 if not os.path.isdir(os.path.join(__path__[0], TOP_LEVEL[0])):
     __path__.append(os.path.dirname(__path__[0]))
 
