@@ -20,10 +20,12 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.admission.priority import SYSTEM
+from minik8s.apiserver.aggregation import registration
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
+from minik8s.apiserver.poststarthooks import _noderoutes, flowcontrol
 from minik8s.apiserver.registry.kinds.service_families import family_of
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.componentbase.world import current_world
@@ -64,9 +66,6 @@ async def run(context: Context) -> None:
     if context.custom is not None:
         await context.custom.settled()
     context.informed.set()
-    from minik8s.apiserver.aggregation import registration  # imported late to shorten start-up
-    from minik8s.apiserver.poststarthooks import _noderoutes, flowcontrol
-
     await asyncio.gather(
         _LeaseEndpointReconciler(context, authentication_info).maintain(),
         registration.run(context),

@@ -11,6 +11,7 @@ from minik8s.apiserver.aggregation.aggregator import Aggregator
 from minik8s.apiserver.allocators import ServiceAllocator
 from minik8s.apiserver.authentication.authenticator import Authenticator
 from minik8s.apiserver.authentication.optional import optional_authenticators
+from minik8s.apiserver.authentication.requestheader import FrontProxy
 from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer
 from minik8s.apiserver.cacher import Cacher, Change
@@ -26,7 +27,6 @@ from minik8s.componentbase.auth.tokenkeys import Keys
 from minik8s.etcd_raft.client import EtcdClient
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.authentication.requestheader import FrontProxy
     from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
 
 
@@ -117,11 +117,9 @@ def _add_unattended_warnings(context: Context) -> None:
                 endpoint.warnings = unattended.warnings(row, endpoint.strategy, evidence)
 
 
-def _front_proxy(options: Options) -> "FrontProxy | None":
+def _front_proxy(options: Options) -> FrontProxy | None:
     if not options.requestheader_client_ca_file:
         return None
-    from minik8s.apiserver.authentication.requestheader import FrontProxy
-
     return FrontProxy(options)
 
 

@@ -12,16 +12,16 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
+from typing import Any, Protocol, TypeAlias, cast
+
+from prometheus_client import Metric, generate_latest
+from prometheus_client.utils import floatToGoString
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.histogram import Histogram as Histogram
 from minik8s.componentbase.host import system
 from minik8s.componentbase.preemption import checkpointed
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 _DURATION_LABELS = ("group", "resource", "scope", "subresource", "verb", "version")
 _REQUEST_LABELS = ("code", *_DURATION_LABELS)
@@ -157,8 +157,6 @@ def exposition(collector: Collector) -> list[str]:
 
 
 def _lines(families: Iterable[Family]) -> list[str]:
-    from prometheus_client import generate_latest
-
     snapshot: list[Any] = [copy.copy(family) for family in families]
     for family in snapshot:
         family.samples = checkpointed(family.samples)
@@ -172,8 +170,6 @@ def _latency_lines(name: str, help: str, values: Mapping[Labels, Histogram]) -> 
 
     With many CRDs these are nearly the whole page. Each string holds the lines of one histogram.
     """
-    from prometheus_client.utils import floatToGoString
-
     number = cache(floatToGoString)
     lines = [f"# HELP {name} {help}", f"# TYPE {name} histogram"]
     for key, value in checkpointed(sorted(values.items())):
@@ -208,8 +204,6 @@ def histogram(name: str, help: str, names: Labels, values: Mapping[Labels, Histo
 
 
 def _family(name: str, kind: str, sample: str, help: str, names: Labels, values: Mapping[Labels, float]) -> Family:
-    from prometheus_client import Metric
-
     family = Metric(name, help, kind)
     for key, value in sorted(values.items()):
         family.add_sample(sample, dict(zip(names, key, strict=True)), value)

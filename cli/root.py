@@ -1,6 +1,7 @@
 """Parses a command's arguments and runs it. Only that command's module is imported."""
 
 import sys
+from importlib import import_module
 from typing import Any
 
 from minik8s.cli.table import COMMANDS, CONNECTION, Command
@@ -38,7 +39,5 @@ def run(name: str, arguments: list[str]) -> int:
 
 def load(command: Command) -> Any:
     """Import the command's module and return its function."""
-    from importlib import import_module
-
     module, _, function = command.function.partition(":")
     return getattr(import_module(f"minik8s.cli.{module}"), function)

@@ -17,6 +17,7 @@ from minik8s.controllers.options import Options
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
 from minik8s.kubeclient.leaderelection import LostLeadership, run_with_leader_election
+from minik8s.kubeclient.secureserving import SecureHealthServer
 from minik8s.kubeclient.sharing import Deduplicator
 
 log = logging.getLogger("controllers")
@@ -119,6 +120,4 @@ def build(
 def _health_server(options: Options) -> HealthServer:
     if not options.is_secured:
         return HealthServer.from_options(options)
-    from minik8s.kubeclient.secureserving import SecureHealthServer
-
     return SecureHealthServer(options, "kube-controller-manager")

@@ -10,6 +10,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.auth.tokenkeys import Keys
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
@@ -93,9 +94,6 @@ class TokensController(BaseController):
     def _sign_token(self, secret: Object, account: Object) -> str:
         """Issue a legacy token for the account, which names the secret and never expires."""
         if self._key is None:
-            # Imported late: cryptography costs 10 MB, and most clusters have no such secret.
-            from minik8s.componentbase.auth.tokenkeys import Keys
-
             self._key = Keys(self.context.options.service_account_private_key_file, ()).signing()
         namespace = meta.namespace(account)
         name = meta.name(account)

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import signal
 import sys
+import time
 from typing import TYPE_CHECKING
 
 from minik8s.componentbase.host import system
@@ -127,8 +128,6 @@ async def serve(config: object) -> int:
 
 
 async def _compact(api: "Api", config: "ServerConfig") -> None:
-    import time
-
     from minik8s.etcd_raft.parity.compactor import CompactionPolicy, Periodic, Revisions, compact_automatically
 
     retention = config.compaction_retention

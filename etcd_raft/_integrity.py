@@ -6,6 +6,8 @@ from pathlib import Path
 
 import lmdb
 
+from minik8s.etcd_raft.parity.bbolt import is_bbolt
+
 #: A compacting copy reads every page that is in use.
 _READ_ALL = """
 import lmdb, os, sys
@@ -35,8 +37,6 @@ def database_damage(path: Path) -> str:
 
 def _unreadable(path: Path, error: Exception) -> str:
     """Return the message for a file that LMDB cannot open."""
-    from minik8s.etcd_raft.parity.bbolt import is_bbolt
-
     if is_bbolt(path):
         return (
             f"{path}: the database is in etcd's format; convert it: "

@@ -18,6 +18,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
@@ -45,6 +46,7 @@ from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
 from minik8s.kubelet.manifests.mirrors import MirrorPodController
 from minik8s.kubelet.manifests.staticpods import StaticPods
 from minik8s.kubelet.network.interface import Plugins
+from minik8s.kubelet.network.syncer import RouteSyncer
 from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.node.lease import NodeLease
 from minik8s.kubelet.node.registration import NodeRegistration
@@ -75,7 +77,6 @@ from minik8s.kubelet.volumes.tokens import TokenManager
 
 if TYPE_CHECKING:
     from minik8s.kubelet.cpus.manager import CPUManager
-    from minik8s.kubelet.network.syncer import RouteSyncer
     from minik8s.kubelet.shutdown.manager import ShutdownManager
     from minik8s.kubelet.volumes._certificates import CertificateProjections
 
@@ -279,11 +280,9 @@ class Kubelet:
         self.nodes.on_any(self._node_changed)
         self._routes = self._new_route_syncer()
 
-    def _new_route_syncer(self) -> "RouteSyncer | None":
+    def _new_route_syncer(self) -> RouteSyncer | None:
         if self.options.disable_default_cni or not netns.can_configure():
             return None
-        from minik8s.kubelet.network.syncer import RouteSyncer
-
         return RouteSyncer(
             self.client,
             self.nodes,
@@ -535,8 +534,6 @@ def _cni_plugins(options: Options, layout: Layout) -> Plugins | None:
 
 async def run(options: Options, world: World = MACHINE) -> int:
     """Connect to the runtime and the API server, and run a kubelet until cancelled."""
-    from minik8s.componentbase.linux.privileges import has_root
-
     enter(world)
     config = Config.load(options.kubeconfig)
     layout = Layout(options.root_dir)

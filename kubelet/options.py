@@ -2,6 +2,7 @@
 
 import posixpath
 import re
+import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,8 +24,6 @@ _TAINT = re.compile(r"([^=:]+)(?:=([^:]*))?:(NoSchedule|PreferNoSchedule|NoExecu
 
 
 def _node_name(text: str) -> str:
-    import socket
-
     name = (text or socket.gethostname()).lower()
     if errors := names.dns1123_subdomain(name):
         raise ValueError(f"{name!r}: {errors[0]}")

@@ -26,10 +26,13 @@ from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, InformerFactory
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy import loopback, metrics, modes, timeouts
+from minik8s.proxy.dns.zone import Zone
 from minik8s.proxy.healthchecks import ServiceHealthServer
+from minik8s.proxy.hostloopback import HostLoopback
 from minik8s.proxy.iptables import allow_localhost_node_ports
 from minik8s.proxy.options import Options
 from minik8s.proxy.policies import activation as policies
+from minik8s.proxy.published.network import Network
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import HEADLESS_LABEL, PROXY_NAME_LABEL
 from minik8s.proxy.syncer import BaseProxier
@@ -207,8 +210,6 @@ async def _start_dns(options: Options, services: Informer, slices: Informer) -> 
         return None
     from minik8s.proxy.dns.forwarder import Forwarder  # brings a library that only DNS needs
     from minik8s.proxy.dns.server import DnsServer
-    from minik8s.proxy.dns.zone import Zone
-    from minik8s.proxy.published.network import Network
 
     zone = Zone(
         options.cluster_domain, options.cluster_dns, services, slices, host=await _host_address(options.host_address)
@@ -255,8 +256,6 @@ async def run(options: Options, world: World = MACHINE) -> None:
     if machine is None:
         await _run(options)
         return
-    from minik8s.proxy.hostloopback import HostLoopback
-
     await first_failure(HostLoopback(machine).run(), _run(options))
 
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import InformerFactory
+from minik8s.proxy import _nfacct
 from minik8s.proxy.iptables import Iptables, forbid_localhost_node_ports
 from minik8s.proxy.program import ProgramError
 from minik8s.proxy.rules import Settings
@@ -47,8 +48,6 @@ def syncer(mode: str, tracker: ChangeTracker, settings: Settings, factory: Infor
         iptables = IptablesProxier(tracker, settings)
         iptables.retire = _best_effort(_remove_nftables, settings.family)
         if settings.localhost_node_ports:
-            from minik8s.proxy import _nfacct
-
             iptables.set_up_counter = _nfacct.set_up
         return iptables
     from minik8s.proxy.nftables.syncer import NftablesProxier

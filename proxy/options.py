@@ -7,6 +7,7 @@ from typing import Any
 
 from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.options import Connecting, Logging
+from minik8s.componentbase.upstream import fields
 
 _INTERFACE = re.compile(r"[\w.@-]{1,14}[\w.@+-]")
 
@@ -66,6 +67,4 @@ def read(argv: Sequence[str] | None = None) -> Options:
 
 
 def _config_file_flags(document: dict[str, Any]) -> dict[str, str]:
-    from minik8s.componentbase.upstream import fields
-
     return fields.flags("proxy", document)

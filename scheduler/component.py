@@ -24,6 +24,7 @@ from minik8s.kubeclient import (
     TransportError,
 )
 from minik8s.kubeclient.leaderelection import run_with_leader_election
+from minik8s.kubeclient.secureserving import SecureHealthServer
 from minik8s.kubeclient.sharing import Deduplicator
 from minik8s.scheduler import metrics
 from minik8s.scheduler.algorithm import Algorithm
@@ -212,6 +213,4 @@ async def run(options: Options, world: World = MACHINE) -> None:
 def _health_server(options: Options) -> HealthServer:
     if not options.is_secured:
         return HealthServer.from_options(options)
-    from minik8s.kubeclient.secureserving import SecureHealthServer
-
     return SecureHealthServer(options, "kube-scheduler")

@@ -4,6 +4,8 @@
 Upstream: ``plugin/pkg/admission/certificates``.
 """
 
+from base64 import b64decode
+
 from minik8s.apimachinery.errors import forbidden_field, invalid, quote
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
@@ -150,8 +152,6 @@ class CertificateSubjectRestriction(Plugin):
         spec = attributes.obj["spec"]
         if spec.get("signerName") != _CLIENT_SIGNER:
             return
-        from base64 import b64decode
-
         from cryptography import x509  # imported lazily: only certificate requests need it
         from cryptography.x509.oid import NameOID
 

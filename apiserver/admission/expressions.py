@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, OutOfBudget, Program
 from minik8s.apimachinery.cel.library.authorization import Authorizer as Asked
+from minik8s.apimachinery.cel.mutation import pool_for
 from minik8s.apimachinery.cel.schemas import Types
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
@@ -99,8 +100,6 @@ class Scope:
             }
         if not makes:
             return Program(expression, declarations, self._types.pool)
-        from minik8s.apimachinery.cel.mutation import pool_for
-
         return Program(expression, declarations, pool_for(expression, self._types))
 
 

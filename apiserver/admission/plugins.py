@@ -6,6 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission._ownerreferences import OwnerReferencesPermissionEnforcement
 from minik8s.apiserver.admission.alwayspullimages import AlwaysPullImages
 from minik8s.apiserver.admission.certificates import (
     CertificateApproval,
@@ -38,6 +39,7 @@ from minik8s.apiserver.admission.taints import DefaultTolerationSeconds, TaintNo
 from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
 from minik8s.apiserver.admission_chain import Plugin
+from minik8s.apiserver.authorization.escalation import Escalation
 from minik8s.apiserver.context import Context
 from minik8s.componentbase.formats import reader
 from minik8s.componentbase.formats.shapes import mismatch
@@ -78,8 +80,6 @@ def plugins(context: Context) -> list[Plugin]:
     chain += [CertificateRequestor(), PodCertificateSigning(context.authorizer)]
     chain += [AdminAccess(Lister(context.endpoint("", "namespaces").cache)), ClaimStatus(context.authorizer)]
     if context.authorizer.uses_roles:
-        from minik8s.apiserver.authorization.escalation import Escalation
-
         chain.append(Escalation(context.authorizer))
     return [*chain, ParamAuthorization(context)]
 
@@ -120,8 +120,6 @@ def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Cal
         return RuntimeClasses(endpoint, lister("node.k8s.io", "runtimeclasses"))
 
     def owner_references() -> Plugin:
-        from minik8s.apiserver.admission._ownerreferences import OwnerReferencesPermissionEnforcement  # rarely enabled
-
         return OwnerReferencesPermissionEnforcement(context.authorizer)
 
     def image_policy() -> Plugin:

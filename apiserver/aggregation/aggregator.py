@@ -10,6 +10,7 @@ from minik8s.apimachinery.resources import served
 from minik8s.apiserver.aggregation import priorities
 from minik8s.apiserver.aggregation._metrics import AvailabilityCollector
 from minik8s.apiserver.aggregation.priorities import Priority
+from minik8s.apiserver.authentication.requestheader import names_of
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery import documents
@@ -115,7 +116,6 @@ class Aggregator:
         if isinstance(provider, ResourceMetricsApi):
             return await provider.answer(request)
         from minik8s.apiserver.aggregation import proxy
-        from minik8s.apiserver.authentication.requestheader import names_of
 
         return await proxy.proxy_request(request, provider, frozenset(names_of(self._context.options)))
 

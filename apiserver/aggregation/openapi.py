@@ -16,8 +16,11 @@ from asyncio.subprocess import PIPE
 from pathlib import Path
 from typing import Any
 
+import orjson
+
 import minik8s
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.openapi import v2_protobuf
 
 log = logging.getLogger(__name__)
 _TIMEOUT_SECONDS = 30.0
@@ -123,10 +126,6 @@ def main() -> int:
 
     The input is our gzipped document, then alternating root paths and documents, each prefixed by a 4-byte length.
     """
-    import orjson
-
-    from minik8s.apiserver.openapi import v2_protobuf
-
     encode = v2_protobuf.encode if sys.argv[1] == "protobuf" else orjson.dumps
     parts = []
     while size := sys.stdin.buffer.read(_LENGTH_BYTES):

@@ -4,16 +4,14 @@ which keys.
 
 import base64
 import binascii
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.encryption.kms import KMSPlugin
 from minik8s.apiserver.encryption.providers import ENCRYPTED, IDENTITY, PROVIDERS, Key
 from minik8s.componentbase.flags import duration
 from minik8s.componentbase.formats import reader
-
-if TYPE_CHECKING:
-    from minik8s.apiserver.encryption.kms import KMSPlugin
 
 
 class ResourceKeys(NamedTuple):
@@ -22,7 +20,7 @@ class ResourceKeys(NamedTuple):
     resources: tuple[str, ...]
     """Resource patterns, such as ``secrets``, ``deployments.apps``, ``*.apps``, ``*.`` (the core group) and ``*.*``."""
     keys: tuple[Key, ...]
-    plugins: "tuple[KMSPlugin, ...]" = ()
+    plugins: tuple[KMSPlugin, ...] = ()
     """The KMS plugins behind some of the keys."""
 
     def has(self, resource: str, group: str) -> bool:
@@ -109,9 +107,7 @@ def _resource_keys(entry: Any, path: str) -> ResourceKeys:
     return ResourceKeys(tuple(resources), tuple(keys), tuple(plugins))
 
 
-def _kms_plugin(settings: Any, path: str) -> "KMSPlugin":
-    from minik8s.apiserver.encryption.kms import KMSPlugin
-
+def _kms_plugin(settings: Any, path: str) -> KMSPlugin:
     fields = dict(settings) if isinstance(settings, dict) else {}
     version = str(fields.pop("apiVersion", "v1"))
     name = str(fields.pop("name", ""))

@@ -23,11 +23,13 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
 from minik8s.apiserver.extensions.controller import CRDController
 from minik8s.apiserver.extensions.conversion.converted import Convert, ConvertedCacher, ConvertingStore, RawCodec
+from minik8s.apiserver.extensions.conversion.webhook import WebhookConverter
 from minik8s.apiserver.extensions.create_gate import CreateGate
 from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.apiserver.storage.store import Store
+from minik8s.apiserver.webhooks.client import WebhookClient
 
 log = logging.getLogger(__name__)
 #: Upstream's order, which ``kubectl api-resources -o wide`` shows.
@@ -280,9 +282,6 @@ class CustomKinds:
         self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo, raw: RawCodec
     ) -> Endpoint:
         """Build an endpoint whose cache and store convert to its version through the CRD's webhook."""
-        from minik8s.apiserver.extensions.conversion.webhook import WebhookConverter
-        from minik8s.apiserver.webhooks.client import WebhookClient
-
         if self._client is None:
             self._client = WebhookClient(self._context)
         convert = _with_schemas(WebhookConverter(self._client, served.kind.webhook or {}).convert, served.kind)

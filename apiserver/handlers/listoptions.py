@@ -9,6 +9,7 @@ import orjson
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import FieldError
+from minik8s.apimachinery.schema import JSONParseError, parse_json
 from minik8s.apiserver.handlers.decode import options_invalid
 
 _UINT64_DIGITS = 20
@@ -101,8 +102,6 @@ def _illegal_offset(text: str) -> int:
 
 
 def _go_json_error(raw: bytes) -> str:
-    from minik8s.apimachinery.schema import JSONParseError, parse_json
-
     try:
         parse_json(raw)
     except JSONParseError as error:

@@ -7,6 +7,7 @@ import orjson
 from minik8s.apimachinery import errors, patch
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch.strategic import go_map, patch_remainder
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import (
     DecodeError,
@@ -143,8 +144,6 @@ class Patch:
         left of a strategic patch.
         """
         if self._media == patch.STRATEGIC_MERGE_PATCH:
-            from minik8s.apimachinery.patch.strategic import go_map, patch_remainder
-
             bad_value = go_map(patch_remainder(current, self._document, self._schema))
         else:
             bad_value = orjson.dumps(document).decode()

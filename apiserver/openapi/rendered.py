@@ -19,8 +19,13 @@ from asyncio.subprocess import PIPE, Process
 from collections.abc import Callable
 from pathlib import Path
 
+import orjson
+
 import minik8s
 from minik8s.apimachinery.resources import RESOURCES, served
+from minik8s.apiserver.extensions import openapi
+from minik8s.apiserver.openapi import descriptions, documents, v2_protobuf
+from minik8s.apiserver.openapi.documents import document_names
 
 log = logging.getLogger(__name__)
 V2 = "v2"
@@ -60,8 +65,6 @@ class DocumentCache:
 
     def _still_served(self) -> dict[str, tuple[str, bytes]]:
         """Return the cached documents without those of custom groups that are no longer served."""
-        from minik8s.apiserver.openapi.documents import document_names
-
         names = {V2, V2_PROTOBUF, *document_names()}
         return {name: cached for name, cached in self._documents.items() if name in names}
 
@@ -89,8 +92,6 @@ class DocumentCache:
 
 
 def _warn_if_descriptions_are_missing() -> None:
-    from minik8s.apiserver.openapi import descriptions
-
     if descriptions.find() is None:
         log.warning(
             "the API's field descriptions are not installed, so explain shows none; "
@@ -140,10 +141,6 @@ async def _request_document(child: Process, name: str, definitions: bytes) -> by
 
 def render(name: str) -> bytes:
     """Render a document, uncompressed. Raise KeyError for a group-version that is not served."""
-    import orjson
-
-    from minik8s.apiserver.openapi import documents, v2_protobuf
-
     if name == V2:
         return orjson.dumps(documents.v2_document())
     if name == V2_PROTOBUF:
@@ -159,10 +156,6 @@ def main() -> int:
         name, size = line.decode().split()
         definitions = sys.stdin.buffer.read(int(size))
         if definitions or served() is not RESOURCES:
-            import orjson
-
-            from minik8s.apiserver.extensions import openapi
-
             openapi.register_kinds(orjson.loads(definitions or b"[]"))
         document = gzip.compress(render(name), 6, mtime=0)
         sys.stdout.buffer.write(len(document).to_bytes(4) + document)

@@ -15,6 +15,7 @@ from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, json_response, not_allowed, page_not_found
 from minik8s.apiserver.responsewriters import write_document
 from minik8s.apiserver.routes.base import READ, DocumentEndpoint, PlainRoute
+from minik8s.apiserver.routes.members import members
 
 _TYPES = {
     ".html": b"text/html; charset=utf-8",
@@ -55,8 +56,6 @@ class _MembersEndpoint:
         self._cacher = context.cacher
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        from minik8s.apiserver.routes.members import members
-
         request: Request = scope[REQUEST]
         if request.method not in READ:
             raise not_allowed()

@@ -13,6 +13,7 @@ from starlette.types import ASGIApp
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver import _redaction
+from minik8s.apiserver.handlers.subresources import SUBRESOURCES
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.user import ANONYMOUS
 from minik8s.componentbase.tokenbucket import TokenBucket
@@ -180,8 +181,6 @@ def _handler(request: Request) -> str:
     if info.resource is None:
         return "minik8s.apiserver.handlers.dispatcher"
     if info.subresource:
-        from minik8s.apiserver.handlers.subresources import SUBRESOURCES
-
         handlers = SUBRESOURCES.get(f"{info.plural}/{info.subresource}") or SUBRESOURCES.get(info.subresource) or {}
         return getattr(handlers.get(info.verb), "__module__", "minik8s.apiserver.handlers.dispatcher")
     if "apply-patch" in request.header(b"content-type"):

@@ -10,9 +10,11 @@ import tempfile
 from pathlib import Path
 
 from minik8s.cli._kind import contexts
+from minik8s.cli.cmd.version import client_version
 from minik8s.cli.util.flags import Options
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import images, releases
+from minik8s.cluster.operations.down import down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home, clusters, root
@@ -57,8 +59,6 @@ def delete_clusters(options: Options) -> list[str]:
 
 
 def _delete(name: str, kubeconfig: str) -> None:
-    from minik8s.cluster.operations.down import down
-
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # do not leave the cluster half removed
     print(f'Deleting cluster "{name}" ...')
     if home := _clusters().get(name):
@@ -152,8 +152,6 @@ def version(options: Options) -> list[str]:
 
 
 def _long_version() -> str:
-    from minik8s.cli.cmd.version import client_version
-
     return f"kind v{kind_version()} minik8s-{client_version().removeprefix('v')} {releases.target()}"
 
 

@@ -14,6 +14,7 @@ from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json, with_last_applied
+from minik8s.cli.root import run
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.componentbase.formats import jsontext
@@ -29,8 +30,6 @@ _ATTEMPTS = 5
 
 def main(arguments: list[str]) -> int:
     """Run ``mk8s apply`` with these arguments on behalf of another command, and return its exit code."""
-    from minik8s.cli.root import run
-
     return run("apply", arguments)
 
 

@@ -6,10 +6,10 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
-from minik8s.cli.table import COMMANDS, CONNECTION, subcommands_of
+from minik8s.cli.table import COMMANDS, CONNECTION, find, subcommands_of
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import flags_of, parse
-from minik8s.cli.util.session import Session
+from minik8s.cli.util.session import Session, execute
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import CompletionOptions, PluginListOptions
@@ -53,9 +53,6 @@ async def script(session: Session, options: CompletionOptions) -> int:
 
 def complete(arguments: list[str]) -> int:
     """Print the completions of the last argument, for ``mk8s __complete WORD... PREFIX``. Errors are suppressed."""
-    from minik8s.cli.table import find
-    from minik8s.cli.util.session import execute
-
     *before, prefix = arguments or [""]
     name, rest = find(before)
     command = COMMANDS.get(name)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -267,8 +268,6 @@ async def set_property(session: Session, options: ConfigSetOptions) -> int:
     else:
         field = fields[-1]
         if field.endswith("-data") and options.set_raw_bytes:
-            import base64
-
             value = base64.b64encode(value.encode()).decode()
         holder = _parent(config.inner(section, name), fields, path)
         holder[field] = {"true": True, "false": False}.get(value, value) if field in _BOOLEANS else value
@@ -361,8 +360,6 @@ def _set_file(options: EmbedFlags, inner: Document, field: str) -> None:
 
     The entry gets the file's absolute path or, with ``--embed-certs``, its base64 content under ``FIELD-data``.
     """
-    import base64
-
     if field not in options.given:
         return
     path = Path(getattr(options, field.replace("-", "_")))
@@ -417,8 +414,6 @@ async def view(session: Session, options: ConfigViewOptions) -> int:
 
 def _flatten(value: Any, folder: Path) -> Any:
     """Return a copy of the kubeconfig with certificate and key files embedded as ``*-data`` fields."""
-    import base64
-
     if isinstance(value, list):
         return [_flatten(v, folder) for v in value]
     if not isinstance(value, dict):

@@ -9,6 +9,7 @@ import contextlib
 import os
 import sys
 import tarfile
+import tempfile
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, NamedTuple
 
@@ -161,8 +162,6 @@ async def _wait_for_exit(channels: streams.Channels, out: IO[bytes] | None) -> i
 
 async def _download(session: Session, path: str, container: str, remote: str, local: str, *, keep: bool) -> int:
     """Copy a path out of the container, through a temporary archive. Return tar's exit code."""
-    import tempfile
-
     command = ["tar", "cf", "-", remote]
     with tempfile.TemporaryFile() as file:
         async with streams.connect(

@@ -5,6 +5,7 @@ Upstream: ``kubectl/pkg/cmd/create``.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Awaitable, Callable
 from functools import wraps
 from typing import TYPE_CHECKING, Any
@@ -13,6 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.last_applied import saved
+from minik8s.cli.util.environment import environment_with_context
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error, server_error_hint
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
@@ -52,7 +54,6 @@ async def create_from_files(session: Session, options: CreateOptions) -> int:
 async def _edited(session: Session, options: CreateOptions, items: list[builder.Info]) -> list[builder.Info]:
     """Open the manifests in the user's editor, and return the edited ones; none if nothing was changed."""
     from minik8s.cli.util.editor import launch_editor
-    from minik8s.cli.util.environment import environment_with_context
 
     text = "---\n".join(printing.dump_yaml(item.obj) for item in items)
     with environment_with_context(options) as variables:
@@ -66,8 +67,6 @@ async def _edited(session: Session, options: CreateOptions, items: list[builder.
 
 async def send_raw(session: Session, options: RawFlags, method: str) -> int:
     """Send the single ``-f`` file unchanged to the path in ``--raw``, and print the response."""
-    import sys
-
     if len(options.filename) != 1:
         raise CliError("--raw can only use a single local file or stdin")
     [path] = options.filename

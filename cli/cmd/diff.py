@@ -20,7 +20,7 @@ from minik8s.cli.resource.last_applied import without_last_applied
 from minik8s.cli.resource.writer import without_resource_version
 from minik8s.cli.util.environment import environment_with_context
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.session import Session
+from minik8s.cli.util.session import Session, format_error
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError
 from minik8s.kubeclient.wire import TransportError
 
@@ -52,8 +52,6 @@ async def diff(session: Session, options: DiffOptions) -> int:
         print(f"error: {error}", file=sys.stderr)
         return 2
     except (ApiError, CliError, TransportError) as error:
-        from minik8s.cli.util.session import format_error
-
         print(format_error(error, session.options), file=sys.stderr)
         return 2
 

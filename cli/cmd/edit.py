@@ -8,6 +8,8 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
+from minik8s.apimachinery.schema.definitions import schema_of_kind
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.builder import Info
@@ -91,9 +93,6 @@ async def _send_edited(
     session: Session, options: EditOptions, item: Info, original: Object, modified: Object
 ) -> Object:
     """Patch the object with the difference between ``original`` and ``modified``, and return the result."""
-    from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
-    from minik8s.apimachinery.schema.definitions import schema_of_kind
-
     for field in ("apiVersion", "kind"):
         if modified.get(field) != original.get(field):
             raise CliError(f"{field} cannot be changed")

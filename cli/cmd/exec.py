@@ -10,7 +10,9 @@ import json
 import os
 import signal
 import sys
+import termios
 import threading
+import tty
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from functools import partial
@@ -209,9 +211,6 @@ def _wait_for(loop: asyncio.AbstractEventLoop, begin: Callable[[], Coroutine[Any
 @contextlib.contextmanager
 def _raw_terminal(channels: streams.Channels) -> Iterator[None]:
     """Put the terminal in raw mode and send its size changes to the container, for the duration of the block."""
-    import termios
-    import tty
-
     loop = asyncio.get_running_loop()
     tasks: set[asyncio.Task[None]] = set()
 

@@ -11,6 +11,7 @@ from minik8s.cli.resource import builder, manifests
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session
+from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import GetOptions
@@ -108,8 +109,6 @@ async def _get_or_none(
     """Fetch an object, or return None if it is not found. The error goes to ``failures`` unless ``--ignore-not-found``
     is set.
     """
-    from minik8s.kubeclient.rest import ApiError
-
     if not item.name:
         failures.add(CliError("resource name may not be empty"))
         return None

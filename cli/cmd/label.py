@@ -8,6 +8,7 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.names import label_value
+from minik8s.apimachinery.patch import json_merge
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
@@ -73,8 +74,6 @@ async def _change_object(
     session: Session, options: MetadataFlags, item: builder.Info, field: str, values: dict[str, str], removed: list[str]
 ) -> None:
     """Set and remove labels or annotations of one object, as ``field`` says, and print the result."""
-    from minik8s.apimachinery.patch import json_merge
-
     existing = item.obj["metadata"].get(field)
     before = existing or {}
     wanted = {k: v for k, v in {**before, **values}.items() if k not in removed}

@@ -5,11 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch import PatchError, json_merge, json_patch, strategic
+from minik8s.apimachinery.schema.definitions import schema_of_kind
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.manifests import format_yaml_error
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
+from minik8s.componentbase.formats import reader
 from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
@@ -58,8 +61,6 @@ async def patch(session: Session, options: PatchOptions) -> int:
 
 
 def _patch_body(options: PatchOptions) -> object:
-    from minik8s.componentbase.formats import reader
-
     try:
         return reader.load(options.patch, "--patch") if options.patch else reader.load_file(options.patch_file)
     except reader.ReadError as error:
@@ -70,9 +71,6 @@ def _patch_body(options: PatchOptions) -> object:
 
 def _patch_locally(item: builder.Info, body: object, kind: str) -> Object:
     """Apply the patch on the client and return the result, without calling the server."""
-    from minik8s.apimachinery.patch import PatchError, json_merge, json_patch, strategic
-    from minik8s.apimachinery.schema.definitions import schema_of_kind
-
     resource = item.resource
     schema = schema_of_kind(resource.group, resource.version, resource.kind)
     if kind == "strategic" and schema is None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import writer
 from minik8s.cli.resource.builder import Info, list_all
+from minik8s.cli.resource.deletion import wait_for_deletions
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.resource.last_applied import LAST_APPLIED
 from minik8s.cli.util.errors import CliError, print_error
@@ -68,8 +69,6 @@ async def prune(
         deleted.append((item, item.obj["metadata"]["uid"]))
         writer.report(options, item.label, "pruned", item.obj)
     if options.wait and options.dry_run == "none":
-        from minik8s.cli.resource.deletion import wait_for_deletions
-
         await with_timeout(session, options.timeout, wait_for_deletions, deleted)
 
 

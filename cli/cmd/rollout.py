@@ -11,6 +11,8 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.describers.pods import pod_template
+from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.history import revision_number, revisions
@@ -179,9 +181,6 @@ def _template(revision: Object) -> Object:
 
 
 def _described(template: Object) -> str:
-    from minik8s.cli.describers.pods import pod_template
-    from minik8s.cli.describers.writer import PrefixWriter
-
     out = PrefixWriter()
     pod_template(out, template)
     return out.unaligned()

@@ -13,8 +13,13 @@ from collections.abc import Callable
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
+from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch import json_merge, strategic_diff
+from minik8s.apimachinery.schema.definitions import schema_of_kind
 from minik8s.cli.cmd.label import assignments
+from minik8s.cli.generators import labels_of
+from minik8s.cli.generators.access import subjects
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError, Failures
@@ -53,9 +58,6 @@ async def _update(
     ``outcome`` is printed after each patched object, such as ``image updated``. Unchanged objects are not
     reported. ``change`` may add errors to ``failures`` that do not prevent the patch. Return the command's exit code.
     """
-    from minik8s.apimachinery.patch import json_merge, strategic_diff
-    from minik8s.apimachinery.schema.definitions import schema_of_kind
-
     failures = failures or Failures()
     for item in await builder.select(session, options, targets):
         modified = copy.deepcopy(item.obj)
@@ -273,8 +275,6 @@ def quantities(text: str) -> dict[str, str]:
 
 def _canonical(text: str) -> dict[str, str]:
     """Parse a resource list into the form in which the server stores it, so that an equal amount is no change."""
-    from minik8s.apimachinery import quantity
-
     try:
         return {name: quantity.canonical(value) for name, value in quantities(text).items()}
     except ValueError as error:
@@ -315,8 +315,6 @@ async def set_service_account(session: Session, options: SetServiceAccountOption
 
 
 async def set_selector(session: Session, options: SetSelectorOptions) -> int:
-    from minik8s.cli.generators import labels_of
-
     *targets, text = options.words or [""]
 
     def change(item: Info, obj: Object) -> None:
@@ -329,8 +327,6 @@ async def set_selector(session: Session, options: SetSelectorOptions) -> int:
 
 async def set_subject(session: Session, options: SetSubjectOptions) -> int:
     """Add users, groups and service accounts to role bindings."""
-    from minik8s.cli.generators.access import subjects
-
     wanted = subjects(options)
     if not wanted:
         raise CliError("you must specify at least one value of user, group or serviceaccount")

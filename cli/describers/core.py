@@ -1,5 +1,7 @@
 """Describers for Namespaces, ConfigMaps, Secrets and ServiceAccounts."""
 
+import base64
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.util.session import Session
@@ -61,8 +63,6 @@ async def describe_config_map(session: Session, config_map: Object, writer: Pref
 
 
 def _decoded_size(value: str) -> int:
-    import base64
-
     return len(base64.b64decode(value))
 
 

@@ -1,5 +1,7 @@
 """The fallback describer, for kinds that have none of their own."""
 
+import re
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.formatting import truth
 from minik8s.cli.describers.writer import PrefixWriter
@@ -20,8 +22,6 @@ async def describe_generic(session: Session, obj: Object, writer: PrefixWriter) 
 
 
 def _split_camel_case(name: str) -> str:
-    import re
-
     if not name.replace("-", "").isalpha():
         return name
     text = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", " ", name)

@@ -6,6 +6,7 @@ from minik8s.apimachinery.quantity import parse
 from minik8s.cli.describers.formatting import truth
 from minik8s.cli.describers.writer import PrefixWriter, age, long_time
 from minik8s.cli.util.session import Session
+from minik8s.kubeclient.rest import ApiError
 
 _ROLE_PREFIX = "node-role.kubernetes.io/"
 _SYSTEM_INFO_TITLES = {
@@ -91,8 +92,6 @@ def _machine(writer: PrefixWriter, status: Object) -> None:
 
 
 async def _lease_of(session: Session, node: str) -> Object | None:
-    from minik8s.kubeclient.rest import ApiError
-
     try:
         return await session.client.resource("coordination.k8s.io/v1", "leases").get(node, "kube-node-lease")
     except ApiError as error:

@@ -7,6 +7,7 @@ Tabs separate the cells, and a final pass aligns them across adjacent lines, lik
 from datetime import UTC, datetime
 from typing import Any
 
+from minik8s.apimachinery.duration import human
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.resource.last_applied import LAST_APPLIED
@@ -23,8 +24,6 @@ def long_time(text: str | None) -> str:
 
 
 def age(text: str | None, now: datetime | None = None) -> str:
-    from minik8s.apimachinery.duration import human
-
     when = parse_time(text)
     if when is None:
         return "<unknown>"

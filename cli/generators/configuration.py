@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 import os
 import re
 from collections.abc import Iterator
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
-from minik8s.cli.generators import new_object
+from minik8s.cli.generators import int_or_string, labels_of, new_object
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name
 from minik8s.componentbase.formats import reader
@@ -139,8 +140,6 @@ def tls_secret(options: CreateSecretTlsOptions) -> Object:
 @creates("secret")
 def docker_secret(options: CreateSecretDockerRegistryOptions) -> Object:
     """Build a ``dockerconfigjson`` Secret from a file, or from one registry's credentials."""
-    import json
-
     if options.from_file:
         return _secret(options, "kubernetes.io/dockerconfigjson", _data(options))
     if not (options.docker_username and options.docker_password and options.docker_server):
@@ -182,8 +181,6 @@ def priority_class(options: CreatePriorityClassOptions) -> Object:
 
 @creates("poddisruptionbudgets:")
 def disruption_budget(options: CreatePodDisruptionBudgetOptions) -> Object:
-    from minik8s.cli.generators import int_or_string, labels_of
-
     name = one_name(options)
     if not options.selector:
         raise CliError("a selector must be specified")

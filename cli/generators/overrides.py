@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import orjson
+
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch import json_merge
 from minik8s.cli.util.errors import CliError
 
 if TYPE_CHECKING:
@@ -13,10 +16,6 @@ if TYPE_CHECKING:
 
 def apply_overrides(options: OverrideFlags, manifest: Object) -> Object:
     """Return the manifest with ``--overrides`` applied as a JSON merge patch."""
-    import orjson
-
-    from minik8s.apimachinery.patch import json_merge
-
     if not options.overrides:
         return manifest
     if options.override_type != "merge":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 from collections.abc import Callable
@@ -11,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import interrupt, report
 from minik8s.cluster import ClusterError
+from minik8s.cluster.machines import storepeers
+from minik8s.cluster.operations import lockouts, storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
@@ -103,9 +106,6 @@ def _restore(options: BackupRestoreOptions) -> None:
 
 
 def _check(options: NameOptions) -> None:
-    import asyncio
-
-    from minik8s.cluster.machines import storepeers
     from minik8s.cluster.operations import repair
 
     if problems := _write_problems(Home(selection.cluster(options.name))):
@@ -121,10 +121,6 @@ def _check(options: NameOptions) -> None:
 
 def _write_problems(home: Home) -> list[str]:
     """Return why a cluster cannot write, whatever the state of its members' files."""
-    import asyncio
-
-    from minik8s.cluster.operations import lockouts, storespace
-
     provider = provider_of(home)
     is_running = provider.is_running()
     is_in_toolbox = selection.TOOLBOX_VARIABLE in os.environ  # the command that started us has asked the API
@@ -135,8 +131,6 @@ def _write_problems(home: Home) -> list[str]:
 
 
 def _compact(options: NameOptions) -> None:
-    from minik8s.cluster.operations import storespace
-
     provider_of(Home(selection.cluster(options.name))).require_running()
     storespace.compact(_beside_data(options, "store compact"), Progress())
 

@@ -13,6 +13,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless
 from minik8s.cluster.operations import lockouts, orphans, up
+from minik8s.cluster.operations.status import status
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
@@ -72,8 +73,6 @@ def main(argv: list[str]) -> int:
 
 def _check_from_admin() -> int:
     """Check the engine and the cluster of Compose's ``admin`` container, which is all that host checks would see."""
-    from minik8s.cluster.operations.status import status
-
     report = status(selection.COMPOSE)  # raises ClusterError if the engine does not answer
     problems = [f"{row.name}: {row.health}" for row in report.processes if row.health != "ok"]
     problems += [f"{node.name} is not Ready" for node in report.nodes if not node.ready]

@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
+import os
+import shlex
 from typing import TYPE_CHECKING
 
 from minik8s.cli.util.errors import CliError, UsageError
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import images
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ImageBuildOptions, ImageLoadOptions, ImageOptions
     from minik8s.cli.options.shared import ClusterNameFlags
     from minik8s.cli.util.session import Session
-    from minik8s.cluster.state.home import Home
 
 
 def _home(options: ClusterNameFlags) -> Home:
-    from minik8s.cluster import ClusterError
-    from minik8s.cluster.state import selection
-    from minik8s.cluster.state.home import Home
-
     try:
         return Home(selection.cluster(options.name or options.cluster_name or None))
     except ClusterError as error:
@@ -25,9 +26,6 @@ def _home(options: ClusterNameFlags) -> Home:
 
 
 async def load(session: Session, options: ImageLoadOptions) -> int:
-    from minik8s.cluster import ClusterError
-    from minik8s.cluster.operations import images
-
     if not options.words:
         raise UsageError("an archive, a docker or podman image name, or - for standard input is required")
     if options.tag and len(options.words) > 1:
@@ -40,9 +38,6 @@ async def load(session: Session, options: ImageLoadOptions) -> int:
 
 async def build(session: Session, options: ImageBuildOptions) -> int:
     """Build an image from a directory. ``--cmd`` and ``--entrypoint`` are split into words by shell rules."""
-    import os
-    import shlex
-
     if len(options.words) != 1 or not options.tag:
         raise UsageError("one directory and --tag NAME are required")
     flags = [f"--{name}={getattr(options, name)}" for name in ("tag", "workdir", "user", "to")]
@@ -64,9 +59,6 @@ async def others(session: Session, options: ImageOptions) -> int:
 
 
 def _run(options: ClusterNameFlags, *arguments: str) -> int:
-    from minik8s.cluster import ClusterError
-    from minik8s.cluster.operations import images
-
     try:
         return images.run(_home(options), *arguments)
     except ClusterError as error:

@@ -13,10 +13,11 @@ from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from minik8s.cli.local import _apparmor, sudo
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cluster import ClusterError
-from minik8s.learn import CourseError, Verdict
+from minik8s.learn import CourseError, Verdict, build
 from minik8s.learn.course import Course
 from minik8s.learn.exercise import TRACKS, Exercise
 
@@ -101,8 +102,6 @@ async def check(session: Session, options: GlobalOptions) -> int:
 
 async def replay(session: Session, options: GlobalOptions) -> int:
     """Run one case of the current Build exercise. The exit code is 1 if it fails."""
-    from minik8s.learn import build
-
     if not any(options.words):
         raise UsageError("name the case that a failed check has printed")
     with _course(options, max_words=1) as course:
@@ -129,8 +128,6 @@ async def solution(session: Session, options: GlobalOptions) -> int:
         exercise = _chosen(course, options.words)
         answer = exercise.description.solution
         if exercise.build:
-            from minik8s.learn import build
-
             answer = build.solution(course, exercise)
         print(f"{_styled('One solution', _BOLD)}\n\n{answer}\n")
         print(f"{_styled('Why it works', _BOLD)}\n\n{exercise.description.explanation}")
@@ -164,8 +161,6 @@ def _course(options: GlobalOptions, *, max_words: int = 0, provider: str = "") -
     try:
         yield Course(provider=provider)
     except (CourseError, ClusterError) as error:
-        from minik8s.cli.local import _apparmor
-
         _apparmor.offer_profile(error)
         raise CliError(str(error)) from None
     finally:
@@ -185,8 +180,6 @@ def _start(course: Course, exercise: Exercise, *, afresh: bool) -> None:
         course.start(exercise)
     text = exercise.description.task
     if exercise.build:
-        from minik8s.learn import build
-
         text += f"\n\n{build.start(course, exercise).strip()}"
     if afresh:
         course.progress.done(f"{exercise.name} is set up\n")
@@ -197,8 +190,6 @@ def _start(course: Course, exercise: Exercise, *, afresh: bool) -> None:
 
 def _verdicts(course: Course, exercise: Exercise) -> Generator[Verdict]:
     if exercise.build:
-        from minik8s.learn import build
-
         yield from build.check(course, exercise)
         return
     if not course.is_running:
@@ -231,8 +222,6 @@ def _next_step(course: Course) -> str:
 
 def _program(course: Course) -> str:
     """Return the command by which the learner's shell runs mk8s."""
-    from minik8s.cli.local import sudo
-
     return "mk8s" if course.is_activated else sudo.command()
 
 

@@ -9,12 +9,21 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from minik8s.cli.local import hollow, sudo
+import orjson
+
+from minik8s.cli.local import hollow, joined_node, sudo, up_config
 from minik8s.cli.local.arguments import Reader, parser_for
+from minik8s.cli.printers.terminal import escaped
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import kubeconfig
+from minik8s.cluster.host.networking.gateway import ingress_url
+from minik8s.cluster.planning.apibalancer import servers_file
+from minik8s.cluster.planning.federation import MARKER
+from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import selection
+from minik8s.cluster.state import disk, inventory, selection
 from minik8s.cluster.state.home import Home
+from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ClusterFlags, DownOptions, StatusOptions, UpFlags
@@ -48,9 +57,7 @@ def up(argv: list[str]) -> int:
 
 def report(error: Exception) -> int:
     """Print a failure without a traceback and return the exit code. With ``MK8S_DEBUG`` set, raise it instead."""
-    from minik8s.cluster.state import disk
     from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
-    from minik8s.kubeclient import ApiError, TransportError
 
     if os.environ.get("MK8S_DEBUG"):
         raise error
@@ -86,7 +93,6 @@ CLUSTER_READERS: dict[str, Reader] = {"etcd": _parse_etcd, **hollow.READERS}
 
 def up_options(options: ClusterFlags) -> UpOptions:
     """Convert the flags of ``up`` or ``with`` to the options of :func:`cluster.operations.up.up`."""
-    from minik8s.cli.local import up_config
     from minik8s.cluster.operations.up import UpOptions
 
     etcd = options.etcd
@@ -121,8 +127,6 @@ def interrupt(*_: object) -> NoReturn:
 
 def _up(options: UpFlags) -> int:
     """Start the cluster, apply the manifests of ``-f``, and print what to do next."""
-    from minik8s.cli.local import joined_node, up_config
-
     progress = Progress()
     start = up_config.read(options)
     if joined_node.has_joined(Home(options.name)) and not up_config.changes_cluster_settings(options):
@@ -149,8 +153,6 @@ def _up(options: UpFlags) -> int:
 
 
 def _is_hub(home: Home) -> bool:
-    from minik8s.cluster.planning.federation import MARKER
-
     return os.path.exists(home.path / MARKER)
 
 
@@ -166,7 +168,6 @@ def _purge_warning(home: Home) -> str:
     if not _is_hub(home):
         return ""
     from minik8s.cli.federation import _local
-    from minik8s.cluster.planning.apibalancer import servers_file
 
     other_servers = servers_file(home)
     hub_lives_on = other_servers.exists() and other_servers.stat().st_size > 0
@@ -194,10 +195,6 @@ def apply_and_wait(options: ClusterFlags, result: Result, progress: Progress, de
 
 
 def _merge_kubeconfig(result: Result, progress: Progress) -> None:
-    import orjson
-
-    from minik8s.cluster.certs import kubeconfig
-
     target = kubeconfig.user_file()
     kubeconfig.merge(target, orjson.loads(result.home.own_kubeconfig.read_bytes()))
     progress.done(f"merged into {target}; its current context is now mk8s-{result.home.name}")
@@ -213,8 +210,6 @@ def _name_flag(name: str) -> str:
 
 
 def _print_next_steps(result: Result, *, merged: bool) -> None:
-    from minik8s.cluster.host.networking.gateway import ingress_url
-
     name = _name_flag(result.home.name)
     print()
     print(f"Cluster {result.home.name} is {'up' if result.changed else 'up, as before'}. Next:")
@@ -236,9 +231,7 @@ def down(argv: list[str]) -> int:
     options: DownOptions = parser_for("down", exclusive=("purge", "keep-data")).parse_args(argv)
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    from minik8s.cli.local import joined_node, up_config
     from minik8s.cluster.operations.down import down as take_down
-    from minik8s.cluster.state import inventory
 
     try:
         named = options.name
@@ -288,8 +281,6 @@ def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
     """Raise ClusterError if the cluster runs under another account (root or the sudo user), instead of reporting it
     absent.
     """
-    from minik8s.cluster.processes import control
-
     is_own = os.access(home.run, os.W_OK)
     if is_own and control.supervisor_alive(home):
         return
@@ -321,8 +312,6 @@ def status(argv: list[str]) -> int:
     if not cluster_status.processes and (advice := sudo.running_elsewhere(options.name, "status")):
         cluster_status.problems.append(advice)
     if options.output == "json":
-        import orjson
-
         sys.stdout.write(orjson.dumps(cluster_status.as_dict(), option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
         _print_status(cluster_status)
@@ -384,8 +373,6 @@ def _print_machines(cluster: Status) -> None:
 
 def print_columns(rows: list[list[Any]]) -> None:
     """Print rows as left-aligned columns, with control characters escaped."""
-    from minik8s.cli.printers.terminal import escaped
-
     table = [[escaped(str(cell)) for cell in row] for row in rows]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for row in table:

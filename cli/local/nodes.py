@@ -9,13 +9,16 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import membership, nodecopy
+from minik8s.cluster.operations.up import add_node
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
+from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import NameOptions, NodeCpOptions, NodeRemoveOptions, NodeShellOptions
@@ -43,8 +46,6 @@ def copy(argv: list[str]) -> int:
 
 
 def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOptions) -> int:
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         return command(Home(selection.cluster(options.name)), options)
     except (ApiError, TransportError) as error:
@@ -56,8 +57,6 @@ def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOpti
 
 
 def _add(home: Home, options: NameOptions) -> int:
-    from minik8s.cluster.operations.up import add_node
-
     node = add_node(home, Progress())
     can_start_it = selection.CLONE_VARIABLE not in os.environ
     print(f"node/{node} {'added' if can_start_it else 'declared'}")
@@ -73,8 +72,6 @@ def _copy(home: Home, options: NodeCpOptions) -> int:
 
 def _remove(home: Home, options: NodeRemoveOptions) -> int:
     """Drain a node and remove it. An unreachable node of another machine is only deleted from the API."""
-    from minik8s.cli.root import run
-
     provider = provider_of(home)
     if "joined" not in provider.spec.settings:
         provider.require_resizable()

@@ -6,12 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import workloads
 from minik8s.cli.local.portprobe import Outcome, wait_for_port
+from minik8s.cli.resource.manifests import read
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
+from minik8s.kubeclient import Client, Config
 
 if TYPE_CHECKING:
     from minik8s.cluster.operations.up import Result
-    from minik8s.kubeclient import Client
 
 #: An address may never be assigned: the responsible controller may not be installed.
 _ADDRESS_TIMEOUT = 20.0
@@ -37,9 +38,6 @@ def _workloads(manifests: list[dict[str, Any]], *, has_nodes: bool) -> list[work
 
 
 async def _wait_and_show(files: list[str], result: "Result", progress: Progress, deadline: Deadline) -> int:
-    from minik8s.cli.resource.manifests import read
-    from minik8s.kubeclient import Client, Config
-
     manifests = read(files)
     async with Client(Config.load(str(result.home.own_kubeconfig)), user_agent="mk8s-up") as client:
         wanted = _workloads(manifests, has_nodes=bool(result.spec.node_names))
@@ -66,7 +64,7 @@ def _url(address: str, port: int) -> str:
 
 
 async def _show_service(
-    client: "Client", result: "Result", name: str, namespace: str, progress: Progress, deadline: Deadline
+    client: Client, result: "Result", name: str, namespace: str, progress: Progress, deadline: Deadline
 ) -> None:
     """Wait until a Service that is reachable from this machine answers, and print where."""
     async with progress.spinning(f"waiting for service {name} to answer"):
@@ -83,7 +81,7 @@ async def _show_service(
 
 
 async def _service_address(
-    client: "Client", result: "Result", name: str, namespace: str, deadline: Deadline
+    client: Client, result: "Result", name: str, namespace: str, deadline: Deadline
 ) -> tuple[str, int]:
     """Return the address and port of a Service's load balancer or NodePort; an empty address if it has neither."""
     service = await client.resource("v1", "services").get(name, namespace)
@@ -101,7 +99,7 @@ async def _service_address(
     return address, port
 
 
-async def _ingress_hint(client: "Client", name: str, namespace: str, deadline: Deadline) -> str:
+async def _ingress_hint(client: Client, name: str, namespace: str, deadline: Deadline) -> str:
     """Return a line with the curl command that reaches an Ingress, or an empty string if it gets no address in time."""
     ingress = await client.resource("networking.k8s.io/v1", "ingresses").get(name, namespace)
     entry = await _load_balancer_ingress(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
@@ -114,7 +112,7 @@ async def _ingress_hint(client: "Client", name: str, namespace: str, deadline: D
 
 
 async def _load_balancer_ingress(
-    client: "Client", api_version: str, plural: str, name: str, namespace: str, deadline: Deadline
+    client: Client, api_version: str, plural: str, name: str, namespace: str, deadline: Deadline
 ) -> dict[str, Any]:
     """Wait for an entry of ``status.loadBalancer.ingress`` that has an IP address. Return an empty dict on timeout."""
     latest = time.monotonic() + _ADDRESS_TIMEOUT

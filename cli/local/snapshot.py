@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import repair, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure, selection
@@ -48,8 +49,6 @@ def _run(verb: str, argv: list[str]) -> int:
 
 
 def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
-    from minik8s.cluster.operations import repair, snapshots
-
     if verb == "ls":
         for name in snapshots.names(home):
             print(name)
@@ -69,8 +68,6 @@ def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
 
 
 def _save(home: Home, name: str) -> int:
-    from minik8s.cluster.operations import repair, snapshots
-
     snapshots.file(home, name)  # validates the name
     provider_of(home).require_running()
     snapshot = repair.take_snapshot(home)

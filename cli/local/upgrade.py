@@ -10,6 +10,7 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import interrupt, update_hub
 from minik8s.cluster import ClusterError
+from minik8s.cluster.operations.upgrade import upgrade
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
@@ -22,8 +23,6 @@ def main(argv: list[str]) -> int:
     """Run ``mk8s upgrade``."""
     options: UpgradeOptions = parser_for("upgrade").parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)
-    from minik8s.cluster.operations.upgrade import upgrade
-
     try:
         name = selection.cluster(options.name)
         upgrade(Home(name), Progress(), options.timeout)

@@ -2,6 +2,8 @@
 
 import base64
 import html
+import json
+import re
 from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote_plus
@@ -131,11 +133,9 @@ def _print(*values: Any) -> str:
 
 def _printf(form: str, *values: Any) -> str:
     """Format values like Go's ``fmt.Sprintf``, including its markers for a missing or mistyped operand."""
-    import re
-
     remaining = iter(values)
 
-    def format_verb(match: "re.Match[str]") -> str:
+    def format_verb(match: re.Match[str]) -> str:
         flags = match[1]
         verb = match[2]
         if verb == "%":
@@ -147,8 +147,6 @@ def _printf(form: str, *values: Any) -> str:
         if verb in "vs":
             return f"%{flags}s" % shown(value)
         if verb == "q":
-            import json
-
             return f"%{flags}s" % json.dumps(value, ensure_ascii=False)
         if verb in "dxXo" and isinstance(value, int):
             return f"%{flags}{verb}" % value

@@ -5,6 +5,7 @@ It supports actions, pipelines, variables, ``if``/``else``, ``range``, ``with``,
 ``base64decode``. Values have no methods. Anything unsupported raises an error that names it.
 """
 
+import json
 import re
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -336,8 +337,6 @@ def _string(token: Token) -> str:
         raise TemplateError(f"unexpected {text!r}: a name in quotes is needed")
     if text.startswith("`"):
         return text[1:-1]
-    import json
-
     try:
         return str(json.loads(text))
     except ValueError:

@@ -11,6 +11,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import pretty_json
+from minik8s.componentbase.formats import reader
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import OutputFlags
@@ -222,8 +223,6 @@ def _go_template(template: str, value: Any, missing_ok: bool) -> None:
 
 
 def _read(path: str) -> str:
-    from minik8s.componentbase.formats import reader
-
     try:
         return reader.decode(reader.read_bytes(path), path)
     except reader.ReadError as error:

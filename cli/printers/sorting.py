@@ -3,6 +3,8 @@
 from functools import cmp_to_key
 from typing import Any
 
+from minik8s.apimachinery import quantity
+
 #: The classes of values, in the order in which they sort.
 _MISSING = 0
 _NUMBER = 1
@@ -33,8 +35,6 @@ def sort_key(values: list[Any]) -> tuple[int, float, str]:
     value = values[0]
     if isinstance(value, bool | int | float):
         return (_NUMBER, float(value), "")
-    from minik8s.apimachinery import quantity
-
     try:
         return (_NUMBER, quantity.parse(value).milli_value / 1000, "")
     except (ValueError, TypeError):

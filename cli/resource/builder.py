@@ -11,6 +11,7 @@ from minik8s.cli.resource import manifests
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
+from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions
@@ -121,8 +122,6 @@ async def select(
 
 async def fetched(session: Session, named: list[Info], failures: Failures | None) -> list[Info]:
     """Fetch each named object from the server. Errors are recorded in ``failures``, or raised if it is None."""
-    from minik8s.kubeclient.rest import ApiError
-
     items = []
     for item in named:
         try:

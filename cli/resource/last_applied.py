@@ -1,5 +1,6 @@
 """The last-applied-configuration annotation, the base of client-side apply's three-way merge."""
 
+import json
 import re
 from typing import Any
 
@@ -30,8 +31,6 @@ def saved(manifest: Object, save_config: bool) -> Object:
 
 def go_json(value: Any, indent: int | None = None) -> str:
     """Serialize to JSON as Go does, with sorted keys, HTML characters escaped and a final newline."""
-    import json
-
     separators = (",", ":") if indent is None else (",", ": ")
     text = json.dumps(value, sort_keys=True, ensure_ascii=False, separators=separators, indent=indent)
     return re.sub("[<>&\u2028\u2029]", lambda match: f"\\u{ord(match[0]):04x}", text) + "\n"

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import CliError, print_error
+from minik8s.componentbase.formats import reader
+from minik8s.componentbase.formats.reader.source import check_size
 from minik8s.componentbase.formats.shapes import mismatch
 
 if TYPE_CHECKING:
@@ -66,8 +68,6 @@ def read(paths: list[str]) -> list[Object]:
 
 
 def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
-    from minik8s.componentbase.formats import reader
-
     try:
         for source, text in _texts(path, recursive):
             for manifest in parse(text, source):
@@ -82,8 +82,6 @@ def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
 
 def parse(text: bytes, source: str) -> Iterator[Object]:
     """Parse a file's objects, with Lists flattened. Raises CliError with the file, the line and the cause."""
-    from minik8s.componentbase.formats import reader
-
     try:
         documents = reader.manifest_stream(text, source, warn=lambda warning: print_error(f"Warning: {warning}"))
     except reader.ReadError as error:
@@ -133,8 +131,6 @@ def _invalid(source: str, document: Document, with_line: bool, cause: str, *path
 
 def format_yaml_error(error: Any) -> str:
     """Format a YAML parse error in one line, as kubectl does: ``yaml: line 4: did not find expected key``."""
-    from minik8s.componentbase.formats import reader
-
     if isinstance(error, reader.ReadError):
         return f"yaml: {error.detail}"
     mark = getattr(error, "problem_mark", None)
@@ -147,7 +143,6 @@ def format_yaml_error(error: Any) -> str:
 def _download(url: str) -> bytes:
     import httpx
 
-    from minik8s.componentbase.formats.reader.source import check_size
     from minik8s.componentbase.net import egress
 
     try:
@@ -166,8 +161,6 @@ def _download(url: str) -> bytes:
 @functools.lru_cache(maxsize=1)
 def _standard_input(stream: BinaryIO) -> bytes:
     """Read the stream once: ``up`` needs its objects again after it has applied them."""
-    from minik8s.componentbase.formats import reader
-
     return reader.read_stream(stream, "STDIN")
 
 
@@ -175,8 +168,6 @@ def _texts(path: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each file that a ``-f`` value stands for."""
     from glob import glob
     from pathlib import Path
-
-    from minik8s.componentbase.formats import reader
 
     if path == "-":
         yield "STDIN", _standard_input(sys.stdin.buffer)

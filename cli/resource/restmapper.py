@@ -10,6 +10,7 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.errors import CliError
+from minik8s.componentbase.formats.shapes import mismatch
 from minik8s.kubeclient.rest import Client
 
 #: How many times discovery is polled for a newly defined kind, and the interval in seconds.
@@ -94,8 +95,6 @@ class RESTMapper:
 
     def define(self, definition: Object) -> None:
         """Register the kinds of a CustomResourceDefinition that has not been created on the server yet."""
-        from minik8s.componentbase.formats.shapes import mismatch
-
         shape = {"group": str, "names": {"plural": str, "singular": str, "kind": str}, "versions": [{"name": str}]}
         spec = definition.get("spec") or {}
         if mismatch(spec, shape):

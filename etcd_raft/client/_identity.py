@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from minik8s.componentbase.host import statefile
 from minik8s.etcd_raft.grpc.client import Channel, UnaryCall
 from minik8s.etcd_raft.grpc.status import Code, RpcError
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
@@ -49,8 +50,6 @@ class StoreIdentity:
         else:
             raise self._mismatch(endpoint, cluster_id)
         if self._file is not None:
-            from minik8s.componentbase.host import statefile
-
             statefile.write(self._file, b"%x\n" % cluster_id)
         self.cluster_id = cluster_id
 

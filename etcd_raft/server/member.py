@@ -17,17 +17,20 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
+import lmdb
+
 from minik8s.etcd_raft import environment
 from minik8s.etcd_raft._integrity import database_damage
 from minik8s.etcd_raft.mvcc import errors
 from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.parity.hashing import hash_keys
+from minik8s.etcd_raft.proto.internal_pb2 import Membership as StoredMembership
 from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.raft.core import Config
 from minik8s.etcd_raft.raft.messages import ConfState, HardState, Message, MessageType, Snapshot
 from minik8s.etcd_raft.raft.node import RawNode
 from minik8s.etcd_raft.server import _growth
-from minik8s.etcd_raft.server.apply import State
+from minik8s.etcd_raft.server.apply import State, unpack_applied
 from minik8s.etcd_raft.server.config import ConfigError, ServerConfig
 from minik8s.etcd_raft.server.membership import member_id
 from minik8s.etcd_raft.server.node import Fatal, Node
@@ -433,11 +436,6 @@ class Member:
 
 def _snapshot_metadata(path: Path) -> Snapshot:
     """Read the index, term and membership from a state file that is not open."""
-    import lmdb
-
-    from minik8s.etcd_raft.proto.internal_pb2 import Membership as StoredMembership
-    from minik8s.etcd_raft.server.apply import unpack_applied
-
     with lmdb.open(str(path), subdir=False, readonly=True, lock=False, max_dbs=4) as env:
         try:
             meta = env.open_db(b"meta", create=False)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.tolerations import matching
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.admission import Rejection
@@ -262,6 +263,4 @@ class EvictionManager:
 
 
 def _tolerates_memory_pressure(pod: Object) -> bool:
-    from minik8s.apimachinery.tolerations import matching
-
     return bool(matching(pod["spec"].get("tolerations") or [], _MEMORY_TAINT))

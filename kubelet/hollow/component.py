@@ -11,6 +11,7 @@ from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config
 from minik8s.kubelet.hollow.node import HollowKubelet
 from minik8s.kubelet.hollow.options import Options
+from minik8s.kubelet.hollow.server import serve
 from minik8s.kubelet.hollow.shared import Shared
 
 log = logging.getLogger(__name__)
@@ -101,8 +102,6 @@ async def run(options: Options, world: World = MACHINE) -> int:
     async with Client(Config.load(options.kubeconfig), user_agent=f"kubelet/{BUILD}") as client:
         nodes = HollowNodes(client, options)
         if options.port:
-            from minik8s.kubelet.hollow.server import serve
-
             await first_failure(nodes.run(), serve(nodes.shared, nodes.kubelets, lambda: nodes.synced))
         else:
             await nodes.run()

@@ -24,6 +24,7 @@ from minik8s.kubelet.hollow.shared import Shared
 from minik8s.kubelet.server import connection
 from minik8s.kubelet.server.auth import AuthFilter, Denied
 from minik8s.kubelet.server.logs import BadOptions, LogOptions
+from minik8s.kubelet.stats.exposition import cadvisor, exposition, kubelet_metrics
 from minik8s.kubelet.stats.sample import NodeUsage, Sample
 
 _HEALTH = ("/healthz", "/livez", "/readyz")
@@ -96,14 +97,10 @@ class _Handlers:
         return PlainTextResponse("" if options.tail == 0 else line[: options.limit])
 
     async def _metrics(self, request: Request) -> Response:
-        from minik8s.kubelet.stats.exposition import kubelet_metrics
-
         kubelet = self._kubelet(request)
         return Response(kubelet_metrics(kubelet.name, kubelet.cache.running()), media_type=_METRICS)
 
     async def _usage(self, request: Request) -> Response:
-        from minik8s.kubelet.stats.exposition import cadvisor, exposition
-
         kubelet = self._kubelet(request)
         stats = await kubelet.runtime.list_container_stats()
         used = sum(container.memory_working_set_bytes for container in stats)

@@ -20,6 +20,7 @@ from minik8s.kubelet.cri.api import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import _platforms, progress
 from minik8s.kubelet.images.manifest import MAX_DOCUMENT, Blob, InvalidImage, document
 from minik8s.kubelet.images.reference import DIGEST, Reference
+from minik8s.kubelet.images.responses import challenges, retry_after
 
 if TYPE_CHECKING:
     import httpx
@@ -262,7 +263,6 @@ class Registry:
         import httpx
 
         from minik8s.componentbase.net import egress
-        from minik8s.kubelet.images.responses import retry_after
 
         # As in containerd, a failing mirror gives way to the next host at once.
         last_host = self._endpoint is None or not self._endpoint.mirror
@@ -317,8 +317,6 @@ class Registry:
 
         The login is the registry's: any other host is answered anonymously.
         """
-        from minik8s.kubelet.images.responses import challenges
-
         assert self._origin is not None
         login = self._auth if _same_origin(unauthorized.url, self._origin) else {}
         offered = challenges(unauthorized.headers.get("www-authenticate", ""))

@@ -1,5 +1,6 @@
 """Reads static pod manifests from a file, a directory or a URL."""
 
+import asyncio
 import logging
 import os
 import stat
@@ -59,8 +60,6 @@ def _bounded(text: bytes) -> bytes:
 
 async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
     """Fetch a manifest. Raises Unreadable unless the response is a 200 with a non-empty body within the size limit."""
-    import asyncio
-
     import httpx  # takes 60 ms, so only when --manifest-url is set
 
     from minik8s.componentbase.net import egress

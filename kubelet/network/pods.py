@@ -10,7 +10,6 @@ import os
 import re
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.addresses import by_family
 from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
@@ -18,11 +17,9 @@ from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubelet.cri.api import PodSandboxConfig, PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import hostports, sysctl
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam
+from minik8s.kubelet.network.ipv6 import IPv6Addresses
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.routes import PROTOCOL
-
-if TYPE_CHECKING:
-    from minik8s.kubelet.network.ipv6 import IPv6Addresses
 
 logger = logging.getLogger(__name__)
 
@@ -89,8 +86,6 @@ class PodNetwork:
         logger.info("pod network on %s: %s, mtu %d", BRIDGE, pod_cidr, self._mtu)
 
     async def _set_up_ipv6(self, netlink: Rtnetlink, ipv4_network: IPv4Network, cidr: str) -> None:
-        from minik8s.kubelet.network.ipv6 import IPv6Addresses
-
         assert self._bridge is not None
         self._ipv6 = IPv6Addresses(ipv4_network, cidr)
         self._ports.second = self._ipv6.for_ipv4

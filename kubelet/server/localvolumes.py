@@ -9,6 +9,7 @@ from starlette.responses import JSONResponse, Response
 
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.lookup import RequestError
+from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
 
 
 def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
@@ -17,8 +18,6 @@ def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
     """
 
     async def handle(request: Request) -> Response:
-        from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
-
         local = LocalVolumes(kubelet.layout.root)
         name = request.path_params["name"]
         try:

@@ -18,6 +18,7 @@ from starlette.routing import Route
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.auth.tlsfiles import key_pair
+from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
@@ -31,7 +32,6 @@ from minik8s.kubelet.server.logs import read as read_log
 from minik8s.kubelet.server.lookup import RequestError, find, running_container
 
 if TYPE_CHECKING:
-    from minik8s.componentbase.health import HealthServer
     from minik8s.kubelet.server._images import ArchiveLoader
 
 log = logging.getLogger(__name__)
@@ -68,8 +68,6 @@ class KubeletServer:
         if not options.client_ca_file:
             log.warning("no --client-ca-file: clients can authenticate only with tokens")
         if options.healthz_port:
-            from minik8s.componentbase.health import HealthServer
-
             self._healthz = HealthServer(options.healthz_bind_address, options.healthz_port, metrics=False)
             await self._healthz.start()
         listener = listen(options.address, options.port)

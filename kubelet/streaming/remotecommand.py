@@ -5,6 +5,7 @@ prefixed with the stream's number.
 """
 
 import asyncio
+import base64
 import logging
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -66,8 +67,6 @@ class WebSocketStreams:
                 await self.write(stream, b"")
 
     async def incoming(self) -> AsyncIterator[tuple[int, bytes | None]]:
-        import base64
-
         try:
             async for message in self._socket.messages():
                 if not message:
@@ -83,8 +82,6 @@ class WebSocketStreams:
             log.info("exec: %s", error)
 
     async def write(self, stream: int, data: bytes) -> None:
-        import base64
-
         if self._base64:
             await self._socket.send(bytes([ord("0") + stream]) + base64.b64encode(data), kind=_TEXT_FRAME)
         else:

@@ -5,6 +5,7 @@ The API server raises them and ``kubeclient`` rebuilds them from responses. The 
 people search for them and scripts match them.
 """
 
+import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -174,8 +175,6 @@ def render_value(value: Any, *, sort: bool | None = None) -> str:
     """
     if isinstance(value, str):
         return str(value) if isinstance(value, Literal) else quote(value)
-    import json  # imported lazily: only errors need it
-
     if sort is None:
         sort = isinstance(value, dict) and all(isinstance(v, str) for v in value.values())
     text = json.dumps(value, ensure_ascii=False, separators=(",", ":"), sort_keys=sort, default=str)

@@ -1,6 +1,7 @@
 """Progress output for ``up`` and ``down``: a spinner on a terminal, plain lines otherwise."""
 
 import contextlib
+import shutil
 import sys
 import time
 from collections.abc import AsyncIterator
@@ -85,7 +86,6 @@ class Progress:
 
     async def _spin(self) -> None:
         import asyncio
-        import shutil
 
         frame = 0
         while True:

@@ -7,8 +7,13 @@ Environment markers cannot express "not on musl", so ``setup.py`` and ``./mk8s``
 :func:`installable`. They load this file before anything is installed: it may import the standard library only.
 """
 
+import importlib
+import importlib.util
 import os
+import shutil
+import subprocess
 import sys
+import sysconfig
 from typing import NamedTuple
 
 
@@ -56,8 +61,6 @@ PACKAGES = {
 
 def missing(module: str) -> str:
     """Return what to tell the user if ``module`` is not installed, else an empty string."""
-    import importlib.util
-
     if sys.modules.get(module) or importlib.util.find_spec(module):
         return ""
     return _advice(PACKAGES[module])
@@ -85,9 +88,6 @@ def install_extra(name: str) -> str:
         return ""
     if os.path.exists(stamp):
         return ""
-    import importlib
-    import subprocess
-
     environment = {**os.environ, "MK8S_EXTRA": name}
     sys.stdout.flush()
     installer = subprocess.run([launcher, "--help"], env=environment, stdout=subprocess.DEVNULL, check=False)
@@ -115,9 +115,6 @@ class Platform(NamedTuple):
 
     @classmethod
     def current(cls) -> "Platform":
-        import shutil
-        import sysconfig
-
         try:
             major, minor, *_ = (os.confstr("CS_GNU_LIBC_VERSION") or "").split()[1].split(".")
             glibc = (int(major), int(minor))

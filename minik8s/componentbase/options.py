@@ -1,7 +1,9 @@
 """The flags that components share, with upstream's names. Each component's own ``options.py`` builds on these."""
 
+import socket
 from dataclasses import dataclass
 
+from minik8s.componentbase.auth import tlspolicy
 from minik8s.componentbase.flags import flag, period, several
 
 #: The help text of ``--secure-port``, for components that override its default.
@@ -40,8 +42,6 @@ class TlsOptions:
 
     def __post_init__(self) -> None:
         if self.tls_cipher_suites:
-            from minik8s.componentbase.auth import tlspolicy
-
             tlspolicy.check_suites(self.tls_cipher_suites)
 
     @property
@@ -95,8 +95,6 @@ class LeaderElection:
 
 def outgoing_address() -> str:
     """Return this host's source address for outgoing traffic, or 127.0.0.1 if it has no route."""
-    import socket
-
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
             probe.connect(("192.0.2.1", 9))  # a documentation address; connecting a UDP socket sends nothing

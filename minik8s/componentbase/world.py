@@ -9,6 +9,7 @@ tokens), and durations that are only reported, always come from the real system.
 """
 
 import os
+import socket
 import time
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
@@ -19,7 +20,6 @@ from weakref import WeakSet
 if TYPE_CHECKING:
     # Imported lazily: short commands use no event loop.
     import asyncio
-    import socket
     from random import Random
 
     from prometheus_client import CollectorRegistry
@@ -94,10 +94,8 @@ class World:
         """Return monotonic seconds, which advance at the rate of the event loop's timers."""
         return time.monotonic()
 
-    def bind(self, host: str, port: int) -> "socket.socket":
+    def bind(self, host: str, port: int) -> socket.socket:
         """Return a TCP socket bound to an address, for ``loop.create_server(sock=...)``. Raises OSError."""
-        import socket
-
         listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

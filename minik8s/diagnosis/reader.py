@@ -12,6 +12,7 @@ from minik8s.diagnosis import _wording
 from minik8s.diagnosis._sockets import Sockets
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.records import Record, parse
+from minik8s.kubeclient import discovery
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError
 
@@ -208,8 +209,6 @@ class Reader:
 
     async def served(self) -> "list[ApiResource]":
         """Return the resources that the server serves, each in its preferred version."""
-        from minik8s.kubeclient import discovery
-
         resources = await self.once(
             "served", lambda: self._attempt("the list of kinds", discovery.preferred(self.client))
         )

@@ -10,6 +10,7 @@ Objects are plain dicts. Any non-2xx response raises :class:`ApiError` with the 
 
 import contextlib
 import copy
+import logging
 from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
 from typing import Any, NamedTuple
@@ -19,6 +20,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.formats import jsontext
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.kubeclient.blocking import BlockingClient
 from minik8s.kubeclient.wire import ConnectionBroken, Response, Transport, TransportError
 
 JSON_PATCH = "application/json-patch+json"
@@ -128,8 +130,6 @@ class Client:
 
     async def wait_ready(self, *, interval: float = 0.05) -> None:
         """Poll ``/readyz`` until the API server is ready. A 4xx response, such as 401 or 403, counts as ready."""
-        import logging  # short commands use this module too, and do not log
-
         from minik8s.componentbase.retrylog import RetryLog, describe
 
         retries = RetryLog(logging.getLogger(__name__), self.config.server)
@@ -463,8 +463,6 @@ def error_from_response(code: int, content: bytes) -> ApiError:
 def _transport(blocking: bool) -> Callable[..., Transport]:
     """Import and return only the transport that is needed: the blocking one or the asyncio one."""
     if blocking:
-        from minik8s.kubeclient.blocking import BlockingClient
-
         return BlockingClient
     from minik8s.kubeclient.http import HttpClient
 

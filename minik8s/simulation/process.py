@@ -14,6 +14,7 @@ from weakref import WeakKeyDictionary
 
 from minik8s.componentbase.world import ClockListener, World, enter
 from minik8s.etcd_raft import environment
+from minik8s.simulation.child import Child
 from minik8s.simulation.loop import OWNER, Task, VirtualTimeLoop
 from minik8s.simulation.network import Listener, Network, Socket
 
@@ -62,8 +63,6 @@ class Loop(VirtualTimeLoop):
 
     async def subprocess_exec(self, protocol_factory: Any, *command: Any, **options: Any) -> Any:
         """Start a real child process that answers each request in no virtual time. See :mod:`.child`."""
-        from minik8s.simulation.child import Child
-
         child = Child(protocol_factory(), command, options.get("env"))
         current().sockets[child] = None  # type: ignore[index]
         return child, child.protocol

@@ -4,6 +4,8 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
+from minik8s.kubeclient import Config
+
 if TYPE_CHECKING:
     from minik8s.testing.cluster import Cluster
 
@@ -47,8 +49,6 @@ def lightkube(cluster: "Cluster") -> Any:
 def httpx(cluster: "Cluster") -> Any:
     """Return an authenticated ``httpx.Client`` that takes API paths: ``httpx_client.get("/api/v1/nodes")``."""
     import httpx
-
-    from minik8s.kubeclient import Config
 
     config = cluster.client.config
     if config.server != cluster.url:  # a simulated cluster's own client has an address that exists only inside it

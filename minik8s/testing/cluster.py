@@ -18,9 +18,11 @@ from typing import Any, NamedTuple, TypeAlias
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations import membership, snapshots, temporary
 from minik8s.cluster.operations.status import Status, status_of
 from minik8s.cluster.operations.up import UpOptions
+from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN
@@ -269,9 +271,6 @@ class Cluster:
         """Issue a serving certificate for a test server, such as a webhook. ``names`` are its DNS names and IPs
         (default: localhost).
         """
-        from minik8s.cluster.certs.certificates import Pki
-        from minik8s.cluster.planning.parts import Request
-
         names = names or ("localhost", "127.0.0.1")
         assert self._kept
         pki = Pki(self._kept.folder / "certificates")

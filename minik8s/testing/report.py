@@ -8,6 +8,8 @@ from typing import Protocol
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host import hostchecks
+from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.temporary import Temporary
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError
@@ -72,9 +74,6 @@ class FailureReporter:
 
     def _limitations(self) -> str:
         """Return the host warnings that ``mk8s up`` would print. The plugin starts clusters without printing them."""
-        from minik8s.cluster.host import hostchecks
-        from minik8s.cluster.host.networking import network
-
         if self._cluster.own is None or "compose" in self._cluster.own.spec.settings:
             return ""
         spec = self._cluster.own.spec

@@ -9,6 +9,7 @@ import ipaddress
 import socket
 import struct
 
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.componentbase.net import resolvconf
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.componentbase.world import MACHINE
@@ -53,8 +54,6 @@ def _machine_address() -> str:
     """Return an address of this machine other than 127.0.0.1, so that pods reach the servers that listen on all
     addresses and no others, as they do with root.
     """
-    from minik8s.componentbase.linux.rtnetlink import Rtnetlink
-
     with Rtnetlink() as netlink:
         addresses = [address.ip for _, address in netlink.addresses()]
     return next((str(ip) for ip in addresses if not ip.is_loopback), _OFFLINE_ADDRESS)

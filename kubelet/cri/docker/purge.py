@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -52,7 +53,6 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
 
 def _stop(api: Any, containers: list[str], grace_period: int) -> None:
     """Stop these containers concurrently."""
-    from concurrent.futures import ThreadPoolExecutor
 
     def stop(container: str) -> None:
         with contextlib.suppress(OSError):  # the engine's errors are OSErrors; the removal reports what is left

@@ -10,7 +10,7 @@ from typing import Any
 
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet import _containerized
-from minik8s.kubelet.cri import api
+from minik8s.kubelet.cri import api, cdi
 from minik8s.kubelet.cri.api import ContainerState, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker import objects, sessions
 from minik8s.kubelet.cri.docker._containers import Containers
@@ -152,8 +152,6 @@ class DockerRuntime:
     ) -> str:
         """Create a container with its CDI devices, pinned subPaths and any host programs that its image needs."""
         if config.cdi_devices:  # most nodes have none
-            from minik8s.kubelet.cri import cdi
-
             config = cdi.inject(config)
 
         own_paths = await self._images.own_program_paths(config.image)

@@ -15,7 +15,7 @@ import orjson
 from minik8s.componentbase.linux import cgroups, syscalls
 from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import sysctls
-from minik8s.kubelet.cri import api
+from minik8s.kubelet.cri import api, cdi
 from minik8s.kubelet.cri.api import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
@@ -284,8 +284,6 @@ class RemoteRuntime:
             log = os.path.join(sandbox_config.log_directory, config.log_path)
             os.makedirs(os.path.dirname(log), mode=0o755, exist_ok=True)
         if config.cdi_devices and not self._supports_cdi:
-            from minik8s.kubelet.cri import cdi
-
             config = cdi.inject(config)
         own_paths = await self._images.own_program_paths(image)
         program_mounts = []

@@ -11,6 +11,7 @@ from minik8s.addons.ingress import certificates
 from minik8s.addons.ingress.controller import IngressController
 from minik8s.addons.ingress.downstream import ClientProtocol, Find, ProxyState
 from minik8s.addons.ingress.gatewayapi import GROUP
+from minik8s.addons.ingress.gatewayapi.controller import GatewayController
 from minik8s.addons.ingress.options import Options
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
@@ -65,8 +66,6 @@ async def run(options: Options, world: World = MACHINE) -> None:
                 await wait_established(client, f"httproutes.{GROUP}")  # the last that we read of the standard manifest
             else:
                 await asyncio.Event().wait()
-            from minik8s.addons.ingress.gatewayapi.controller import GatewayController
-
             gateways = GatewayController(
                 client,
                 proxy,

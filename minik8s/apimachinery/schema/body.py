@@ -1,5 +1,6 @@
 """Parse JSON request bodies and detect duplicate fields, which upstream reports."""
 
+import json
 from collections.abc import Iterator
 from typing import Any
 
@@ -57,8 +58,6 @@ class _WithDuplicates(dict[str, Any]):
 
 def duplicate_fields(body: bytes) -> list[str]:
     """Return the paths of the duplicate fields in a JSON body."""
-    import json  # orjson does not show duplicates
-
     has_duplicates = False
 
     def to_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

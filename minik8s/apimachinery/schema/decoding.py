@@ -11,6 +11,7 @@ Every write is decoded, so a fast pass only detects unknown fields, and a slow p
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.apimachinery import quantity
 from minik8s.apimachinery.schema import formats
 from minik8s.apimachinery.schema.definitions import Field, Schema
 from minik8s.apimachinery.schema.path import Path, format_paths
@@ -216,8 +217,6 @@ def _number(schema: Schema, value: Any, findings: _Findings) -> Any:
 
 
 def _quantity(schema: Schema, value: Any, findings: _Findings) -> Any:
-    from minik8s.apimachinery import quantity
-
     if type(value) is str:
         return quantity.canonical(value)
     if type(value) in (int, float):

@@ -4,6 +4,7 @@ Nodes are built lazily from ``definitions.json.gz`` (see ``generate.py``). Decod
 explain all use them.
 """
 
+import json
 import zlib
 from collections.abc import Sequence
 from functools import cache
@@ -85,8 +86,6 @@ def _parse(key: str) -> dict[str, Any]:
 
     Most definitions are never needed, and the whole file takes six times the memory once it is parsed.
     """
-    import json
-
     marker = f'"{key}":{{'
     if (start := _data_text().find(marker)) < 0:
         raise KeyError(key)

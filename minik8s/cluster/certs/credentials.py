@@ -8,10 +8,12 @@ Components pick up renewed files with their next connection (:mod:`componentbase
 """
 
 import itertools
+import subprocess
 import sys
 from collections.abc import Callable
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.state.home import Home, flock
 from minik8s.cluster.state.spec import Spec
@@ -28,7 +30,6 @@ def write(spec: Spec, home: Home, plan: Plan, *, durable: bool = True) -> list[s
     """Create missing or expiring certificates, and write the kubeconfigs. Return the names of the new certificates and
     keys. Without ``durable``, the caller calls :func:`sync` later.
     """
-    from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
 
     with flock(home.run / "credentials.lock", lambda: None):
@@ -67,8 +68,6 @@ def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
     calls = itertools.count()
 
     def check_certificates() -> float:
-        import subprocess
-
         try:
             interval = min(Spec.load(home).validity / _CHECKS_PER_LIFETIME, _MAX_INTERVAL)
         except ClusterError:

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import orjson
+
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
 from minik8s.cluster.state.spec import Spec
@@ -78,8 +80,6 @@ def save(path: Path, content: dict[str, Any]) -> None:
 
 
 def _encode(content: dict[str, Any]) -> bytes:
-    import orjson
-
     return orjson.dumps(content, option=orjson.OPT_INDENT_2) + b"\n"
 
 
@@ -191,8 +191,6 @@ def _user_files() -> set[Path]:
 
 def _own_cluster(home: Home) -> dict[str, Any]:
     """Return the cluster entry that was last written for ``home``; empty if there is none."""
-    import orjson
-
     try:
         [entry] = orjson.loads(home.own_kubeconfig.read_bytes())["clusters"]
     except (OSError, ValueError, KeyError, TypeError):

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import remedies
+from minik8s.cluster.host import dockerhost, remedies
 from minik8s.cluster.host.networking import firewall, network
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.spec import Spec
@@ -225,8 +225,6 @@ def _engine(host: Host) -> Finding | None:
 
 
 def _docker(host: Host) -> Finding | None:
-    from minik8s.cluster.host import dockerhost
-
     try:
         dockerhost.check(host.spec.endpoint)
     except ClusterError as error:  # it names the remedy

@@ -8,6 +8,7 @@ user namespace.
 """
 
 import contextlib
+import hashlib
 import itertools
 import os
 import pwd
@@ -35,8 +36,6 @@ def unit_stem(home: Home) -> str:
 
     It includes a hash of the cluster's directory, because clusters in different MK8S_HOMEs may have the same name.
     """
-    import hashlib
-
     return f"mk8s-{home.name}-{hashlib.sha256(os.fsencode(home.path)).hexdigest()[:8]}"
 
 

@@ -6,15 +6,13 @@ quorum.
 
 import asyncio
 import contextlib
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.joined import _peer_url
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-
-if TYPE_CHECKING:
-    from minik8s.kubeclient import Client
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 _TIMEOUT = 60.0
 #: A store refuses a new member until the others have been connected for some seconds.
@@ -22,20 +20,18 @@ _ADD_RETRIES = 29
 _RETRY_SECONDS = 1.0
 
 
-def client(home: Home, url: str) -> "Client":
+def client(home: Home, url: str) -> Client:
     """Return a client of the etcd member at ``url``, using the API server's client certificate."""
-    from minik8s.kubeclient import Client, Config
-
     certificate, key = (home.pki / f"apiserver-etcd-client.{suffix}" for suffix in ("crt", "key"))
     config = Config(url, (home.pki / "etcd/ca.crt").read_bytes(), certificate.read_bytes(), key.read_bytes())
     return Client(config, user_agent="mk8s-store")
 
 
-async def _member_call(store: "Client", verb: str, **request: Any) -> dict[str, Any]:
+async def _member_call(store: Client, verb: str, **request: Any) -> dict[str, Any]:
     return await store.json("POST", f"/v3/cluster/member/{verb}", body=request)
 
 
-async def _list_members(store: "Client") -> list[dict[str, Any]]:
+async def _list_members(store: Client) -> list[dict[str, Any]]:
     response = await _member_call(store, "list")
     return list(response["members"])
 
@@ -54,8 +50,6 @@ async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
 
 async def _change(home: Home, store_url: str, verb: str, **request: Any) -> dict[str, Any]:
     """Change the membership, and raise ClusterError if the store refuses."""
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         async with client(home, store_url) as store:
             return await _member_call(store, verb, **request)
@@ -74,9 +68,7 @@ async def expel(home: Home, store_url: str, member_id: str) -> None:
     await _change(home, store_url, "remove", ID=member_id)
 
 
-async def _add(store: "Client", peer_url: str, *, as_learner: bool) -> dict[str, Any]:
-    from minik8s.kubeclient import ApiError
-
+async def _add(store: Client, peer_url: str, *, as_learner: bool) -> dict[str, Any]:
     for _ in range(_ADD_RETRIES):
         with contextlib.suppress(ApiError):
             return await _member_call(store, "add", peerURLs=[peer_url], isLearner=as_learner)
@@ -100,8 +92,6 @@ async def add(home: Home, store_url: str, peer_url: str) -> str:
 
 async def promote(home: Home, store_url: str, peer_url: str) -> int:
     """Promote the learner at ``peer_url`` once it has caught up. Return the number of voting members."""
-    from minik8s.kubeclient import ApiError, TransportError
-
     async with client(home, store_url) as store:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_TIMEOUT):
@@ -131,8 +121,6 @@ async def replace(home: Home, store_url: str, peer_url: str, *, as_learner: bool
 
     An emptied member that kept its ID could vote twice in one term.
     """
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         await remove(home, store_url, "", peer_url)
         async with client(home, store_url) as store:

@@ -20,7 +20,9 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.componentbase.host import statefile
+from minik8s.kubeclient import ApiError, TransportError
 
 log = logging.getLogger("keeper")
 
@@ -72,9 +74,6 @@ def record_of(view: View, names: list[str]) -> Record:
 
 
 async def _post(home: Home, url: str, path: str, body: dict[str, str]) -> dict[str, Any] | None:
-    from minik8s.componentbase.auth.kubeconfigfile import ConfigError
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         async with asyncio.timeout(_TIMEOUT), store.client(home, url) as client:
             return dict(await client.json("POST", path, body=body))

@@ -5,6 +5,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
@@ -192,16 +193,12 @@ def put_aside(directory: Path, parent: Path) -> Path:
 
 
 def _dated(parent: Path) -> Path:
-    import tempfile
-
     parent.mkdir(mode=0o700, exist_ok=True)
     return Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=parent))
 
 
 def _run(home: Home, verb: str, source: Path | None, *arguments: str, request: Any = None) -> bytes:
     """Run ``minik8s.etcd_raft offline VERB``, and return its output. Raises DamagedStore, or else ClusterError."""
-    import tempfile
-
     command = [sys.executable, "-P", "-m", "minik8s.etcd_raft", "offline", verb, str(source or ""), *arguments]
     with tempfile.TemporaryDirectory(prefix=".store.", dir=home.path) as scratch:
         environment = control.environment() | {"TMPDIR": scratch}

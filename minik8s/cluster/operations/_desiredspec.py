@@ -3,9 +3,12 @@
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import ipv6
 from minik8s.cluster.operations import membership
+from minik8s.cluster.planning import hollow
 from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.planning._upstream import checks, selection
 from minik8s.cluster.state.spec import RUNTIMES, Spec
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
@@ -35,8 +38,6 @@ def _merge_upstream(spec: Spec, requested: dict[str, str]) -> None:
     """Apply ``--upstream`` to the spec, which has the setting only while a component is upstream's."""
     binaries = spec.settings.pop("upstream", {})
     if requested:
-        from minik8s.cluster.planning._upstream import checks, selection
-
         checks.check_names(spec, list(requested))
         binaries = selection.merged(binaries, requested)
     if binaries:
@@ -46,8 +47,6 @@ def _merge_upstream(spec: Spec, requested: dict[str, str]) -> None:
 def _merge_hollow_settings(options: UpOptions, stored: Spec | None) -> None:
     if options.hollow_nodes is None and "hollow" not in options.settings:
         return
-    from minik8s.cluster.planning import hollow
-
     previous = stored.settings.get("hollow", {}) if stored else {}
     options.settings["hollow"] = hollow.merged(previous, options.settings.get("hollow", {}), options.hollow_nodes)
 
@@ -86,8 +85,6 @@ def _resolve_layout(name: str, options: UpOptions, stored: Spec | None) -> None:
 def _resolve_runtime(options: UpOptions) -> None:
     """Derive the runtime from its endpoint, or Docker's endpoint from the environment, and check the pair."""
     if options.runtime == "docker":
-        from minik8s.cluster.host import dockerhost
-
         options.endpoint = dockerhost.resolve(options.endpoint or "") or None
         return
     endpoint = options.endpoint

@@ -9,6 +9,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import snapshots
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
+from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client
@@ -17,8 +18,6 @@ if TYPE_CHECKING:
 @asynccontextmanager
 async def client(home: Home, member: str, consequence: str) -> AsyncIterator["Client"]:
     """Yield a client of ``member``. A request that fails raises a ClusterError that names the ``consequence``."""
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         async with snapshots.store(home, member) as opened:
             yield opened

@@ -2,15 +2,12 @@
 
 import asyncio
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from minik8s.cluster.machines import controlplanes, storepeers
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-
-if TYPE_CHECKING:
-    from minik8s.kubeclient import Client
+from minik8s.kubeclient import ApiError, Client, TransportError
 
 CONTROL_PLANE = "control-plane"
 UP = "up"
@@ -34,7 +31,7 @@ class Machine:
 
 
 async def survey(
-    home: Home, spec: Spec, client: "Client", nodes: list[tuple[str, str, bool]]
+    home: Home, spec: Spec, client: Client, nodes: list[tuple[str, str, bool]]
 ) -> tuple[list[Machine], int | None]:
     """Return the machines, and how many control planes may fail; None where this machine cannot see the store.
 
@@ -67,10 +64,8 @@ def spare(machines: list[Machine], members: list[str]) -> int:
     return sum(members.count(UP) - sum(votes[:lost]) >= quorum for lost in range(1, spare_servers + 1))
 
 
-async def is_serving(client: "Client", plane: controlplanes.ControlPlane) -> bool:
+async def is_serving(client: Client, plane: controlplanes.ControlPlane) -> bool:
     """Return whether a control plane's API server is ready."""
-    from minik8s.kubeclient import ApiError, Client, TransportError
-
     try:
         async with asyncio.timeout(_TIMEOUT), Client(client.config._replace(server=plane.server)) as direct:
             await direct.request("GET", "/readyz")

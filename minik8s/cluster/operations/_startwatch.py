@@ -15,6 +15,8 @@ from minik8s.cluster.operations import lockouts
 from minik8s.cluster.operations.lockouts import Lockout, last_lines
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN, Provider
+from minik8s.componentbase.auth.kubeconfigfile import ConfigError
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 #: Seconds before the first look at a start, and between two.
 INTERVAL = 4.0
@@ -180,9 +182,6 @@ def store_answers(provider: Provider) -> bool:
 
 
 async def _api_reaches_store(provider: Provider) -> bool:
-    from minik8s.componentbase.auth.kubeconfigfile import ConfigError
-    from minik8s.kubeclient import ApiError, Client, Config, TransportError
-
     try:
         async with Client(Config.load(str(provider.kubeconfig)), user_agent="mk8s-up") as client:
             await client.request("GET", "/readyz/etcd")

@@ -12,6 +12,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations import faults, orphans
+from minik8s.cluster.operations._datadirs import put_aside
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _teardown, registry
 from minik8s.cluster.providers._teardown import start_removing_pods, wait_for_pod_removal
@@ -87,8 +88,6 @@ def _is_unclaimed_copy(home: Home) -> bool:
 
 def set_aside(home: Home) -> Path:
     """Move a stopped cluster's directory out of the way, and return its new path. The caller holds the lock."""
-    from minik8s.cluster.operations._datadirs import put_aside
-
     try:
         return put_aside(home.path, home.path.parent / _ASIDE)
     except OSError as error:  # a mount point, for example

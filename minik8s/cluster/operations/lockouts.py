@@ -7,12 +7,11 @@ administrator's kubeconfig, so it is the same on every provider and on every con
 
 import asyncio
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from minik8s.cluster.providers.interface import Provider
-
-if TYPE_CHECKING:
-    from minik8s.kubeclient import ApiError, Client, Config
+from minik8s.componentbase.auth.kubeconfigfile import ConfigError
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 #: The values of ``Lockout.source``.
 STORE = "store"
@@ -64,9 +63,6 @@ def problems(provider: Provider) -> list[str]:
 
 async def find(provider: Provider) -> list[Lockout]:
     """Return a running cluster's lockouts. There are none to find if its API server does not answer this user."""
-    from minik8s.componentbase.auth.kubeconfigfile import ConfigError
-    from minik8s.kubeclient import Client, Config, TransportError
-
     try:
         config = Config.load(str(provider.kubeconfig))
         async with Client(config, user_agent="mk8s-probe", timeout=_READ_TIMEOUT) as client:
@@ -75,9 +71,7 @@ async def find(provider: Provider) -> list[Lockout]:
         return []  # the callers report an API server that they cannot reach
 
 
-async def _find(client: "Client", provider: Provider) -> list[Lockout]:
-    from minik8s.kubeclient import ApiError
-
+async def _find(client: Client, provider: Provider) -> list[Lockout]:
     flag = f" --name {provider.home.name}"
     try:
         if lockouts := of_store(await _get(client, "/debug/etcd/members"), flag):
@@ -101,7 +95,7 @@ async def _find(client: "Client", provider: Provider) -> list[Lockout]:
     return list(by_remedy.values())
 
 
-async def _get(client: "Client", path: str) -> Any:
+async def _get(client: Client, path: str) -> Any:
     return await asyncio.wait_for(client.json("GET", path), 2 * _READ_TIMEOUT)
 
 
@@ -155,15 +149,11 @@ def _callers(provider: Provider) -> Iterator[_Caller]:
         yield _Caller(component, f"system:{lease}", (), "kube-system", lease)
 
 
-def _impersonating(config: "Config", user: str, groups: tuple[str, ...] = ()) -> "Client":
-    from minik8s.kubeclient import Client
-
+def _impersonating(config: Config, user: str, groups: tuple[str, ...] = ()) -> Client:
     return Client(config._replace(as_user=user, as_groups=groups), user_agent="mk8s-probe", timeout=_WRITE_TIMEOUT)
 
 
-async def _try_list(config: "Config", component: str, provider: Provider) -> Lockout | None:
-    from minik8s.kubeclient import ApiError
-
+async def _try_list(config: Config, component: str, provider: Provider) -> Lockout | None:
     user, path = _LISTS[component]
     try:
         async with _impersonating(config, user) as client:
@@ -173,9 +163,7 @@ async def _try_list(config: "Config", component: str, provider: Provider) -> Loc
     return None
 
 
-async def _try_lease(admin: "Client", caller: _Caller, provider: Provider) -> Lockout | None:
-    from minik8s.kubeclient import ApiError
-
+async def _try_lease(admin: Client, caller: _Caller, provider: Provider) -> Lockout | None:
     try:
         async with _impersonating(admin.config, caller.user, caller.groups) as client:
             await _renew_as_dry_run(client, caller)
@@ -193,9 +181,7 @@ async def _try_lease(admin: "Client", caller: _Caller, provider: Provider) -> Lo
     return None
 
 
-async def _renew_as_dry_run(client: "Client", caller: _Caller) -> None:
-    from minik8s.kubeclient import ApiError
-
+async def _renew_as_dry_run(client: Client, caller: _Caller) -> None:
     leases = client.resource("coordination.k8s.io/v1", "leases")
     dry_run = {"dryRun": "All"}
     try:
@@ -209,9 +195,8 @@ async def _renew_as_dry_run(client: "Client", caller: _Caller) -> None:
         await client.request("PUT", leases.path(caller.namespace, caller.lease), params=dry_run, body=lease)
 
 
-async def _missing_controller_role(client: "Client", provider: Provider) -> Lockout | None:
+async def _missing_controller_role(client: Client, provider: Provider) -> Lockout | None:
     """Return the lockout of a controller that has its default ClusterRole or its binding, but not both."""
-    from minik8s.kubeclient import ApiError
 
     async def names(plural: str) -> set[str]:
         api = client.resource("rbac.authorization.k8s.io/v1", plural)
@@ -238,7 +223,7 @@ def _forbidden(component: str, reason: str, provider: Provider) -> Lockout:
     return Lockout(AUTHORIZATION, f"{component} has lost its rights: {reason}", remedy)
 
 
-async def _by_admission(client: "Client", cause: str, error: "ApiError") -> Lockout | None:
+async def _by_admission(client: Client, cause: str, error: ApiError) -> Lockout | None:
     """Return the lockout by the webhook or policy binding that a refusal names; None if it names none.
 
     A Status has no field for it, but every such refusal quotes the name. Admission never stops their deletion.
@@ -262,19 +247,15 @@ def _name(obj: dict[str, Any]) -> str:
     return str(obj["metadata"]["name"])
 
 
-async def _listed(client: "Client", kind: str) -> list[dict[str, Any]]:
-    from minik8s.kubeclient import ApiError
-
+async def _listed(client: Client, kind: str) -> list[dict[str, Any]]:
     try:
         return list((await client.resource(_ADMISSION_API, f"{kind}s").list())["items"])
     except ApiError:  # an older server lacks the kind
         return []
 
 
-async def _has_pods(client: "Client", client_config: dict[str, Any]) -> bool:
+async def _has_pods(client: Client, client_config: dict[str, Any]) -> bool:
     """Return whether a webhook is served by pods of this cluster, which need time after a start."""
-    from minik8s.kubeclient import ApiError
-
     if not (reference := client_config.get("service")):
         return False
     namespace = reference["namespace"]

@@ -1,18 +1,22 @@
 """Adds, removes and reboots the nodes of a running cluster (``mk8s node``), and removes its machines."""
 
+import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 
+from minik8s.apimachinery import hollow, meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning import machine
+from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Settings, Spec
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 if TYPE_CHECKING:
     from minik8s.cluster.machines.controlplanes import ControlPlane
-    from minik8s.kubeclient import Client
 
 _LEAVE_TIMEOUT = 15.0
 
@@ -51,7 +55,6 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
 
     Raises ClusterError if there is no such node, if the cluster needs it, or if its machine still runs.
     """
-    from minik8s.apimachinery import hollow, meta
     from minik8s.cluster.operations._machines import is_serving
 
     nodes = {meta.name(obj): obj for obj in await _list(home, "nodes")}
@@ -82,18 +85,15 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     return True
 
 
-async def _other_control_plane(client: "Client", spec: Spec, name: str) -> "ControlPlane | None":
+async def _other_control_plane(client: Client, spec: Spec, name: str) -> "ControlPlane | None":
     """Return the control plane with this name or node, unless it is this machine."""
     from minik8s.cluster.machines import controlplanes
-    from minik8s.cluster.planning import machine
 
     others = [plane for plane in await controlplanes.listed(client) if plane.name != machine.name(spec)]
     return next((plane for plane in others if name in (plane.name, *plane.nodes)), None)
 
 
-def _admin(home: Home) -> "Client":
-    from minik8s.kubeclient import Client, Config
-
+def _admin(home: Home) -> Client:
     return Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-node")
 
 
@@ -159,9 +159,7 @@ async def delete_node(home: Home, node: str) -> list[str]:
     return [*(f"store member {name}" for name in members), *(f"node/{name}" for name in nodes)]
 
 
-async def _delete_nodes(client: "Client", names: list[str]) -> None:
-    from minik8s.kubeclient import ApiError
-
+async def _delete_nodes(client: Client, names: list[str]) -> None:
     for name in names:
         try:
             await client.resource("v1", "nodes").delete(name)
@@ -173,7 +171,6 @@ async def _delete_nodes(client: "Client", names: list[str]) -> None:
 async def _remove_members(home: Home, spec: Spec, names: list[str]) -> list[str]:
     """Remove those of these members that the store has, through another if one has a quorum. Return their names."""
     from minik8s.cluster.machines import store, storepeers
-    from minik8s.cluster.planning import machine
 
     if not spec.admits_control_planes or not machine.members(spec):
         return []
@@ -192,7 +189,6 @@ async def _remove_members(home: Home, spec: Spec, names: list[str]) -> list[str]
 async def other_control_planes(home: Home) -> list[str]:
     """List the control planes besides this machine. Raises ClusterError if they are silent, or have excluded it."""
     from minik8s.cluster.machines import controlplanes, storepeers
-    from minik8s.cluster.planning import machine
 
     spec = Spec.load(home)
     record = storepeers.load(home)
@@ -207,8 +203,6 @@ async def other_control_planes(home: Home) -> list[str]:
 async def withdraw(home: Home) -> None:
     """Take this drained control plane out of the cluster: its nodes, its entry, and last its store members."""
     from minik8s.cluster.machines import controlplanes
-    from minik8s.cluster.planning import machine
-    from minik8s.cluster.processes import control
 
     spec = Spec.load(home)
     if control.supervisor_alive(home):  # or these would register it again
@@ -221,11 +215,6 @@ async def withdraw(home: Home) -> None:
 
 @contextlib.asynccontextmanager
 async def _leaving(home: Home, spec: Spec) -> AsyncIterator["Client"]:
-    import asyncio
-
-    from minik8s.cluster.planning import machine
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         async with asyncio.timeout(_LEAVE_TIMEOUT), _admin(home) as client:
             yield client

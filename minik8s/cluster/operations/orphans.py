@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.state import origin, pidfile
 from minik8s.cluster.state.home import Home
@@ -54,8 +55,6 @@ class Orphan:
         if "containerd" in names:
             spec.runtime = "containerd"
         else:  # perhaps; the native runtime's pods are looked for in any case
-            from minik8s.cluster.host import dockerhost
-
             with contextlib.suppress(ClusterError):  # no engine answers
                 spec.endpoint = dockerhost.resolve()
                 spec.runtime = "docker"

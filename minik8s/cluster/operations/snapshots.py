@@ -19,17 +19,16 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state.home import Home
+from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.componentbase.host import statefile
-
-if TYPE_CHECKING:
-    from minik8s.kubeclient import Client
+from minik8s.kubeclient import Client, Config
 
 #: Key in the store -> the object's JSON.
 Snapshot = dict[str, bytes]
@@ -221,11 +220,8 @@ def _rank(key: str) -> int:
 # -- the store, by its JSON API ---------------------------------------------------------------------------------------
 
 
-def store(home: Home, member: str = "") -> "Client":
+def store(home: Home, member: str = "") -> Client:
     """Return a client of a store member, by default the first, using the API server's client certificate."""
-    from minik8s.componentbase.auth.kubeconfigfile import ConfigError
-    from minik8s.kubeclient import Client, Config
-
     members = store_members(home)
     pki = home.pki
     if not members:
@@ -243,13 +239,13 @@ def store(home: Home, member: str = "") -> "Client":
     return Client(config, user_agent="mk8s-snapshot")
 
 
-async def take(client: "Client", *, serializable: bool = False) -> Snapshot:
+async def take(client: Client, *, serializable: bool = False) -> Snapshot:
     """Read all objects at a single revision. With ``serializable``, read the member's own, without a quorum."""
     objects = await _read(client, _ROOT, _ROOT_END, serializable=serializable)
     return {key: value for key, (value, _) in objects.items()}
 
 
-async def restore(client: "Client", saved: Snapshot) -> int:
+async def restore(client: Client, saved: Snapshot) -> int:
     """Restore the store to a snapshot and return the number of objects changed."""
     steps = changes(saved, await _read(client, _ROOT, _ROOT_END))
     for step in steps:
@@ -273,7 +269,7 @@ def _batches(step: list[Change]) -> Iterator[list[Change]]:
         yield batch
 
 
-async def _write(client: "Client", batch: list[Change], saved: Snapshot) -> None:
+async def _write(client: Client, batch: list[Change], saved: Snapshot) -> None:
     """Write a batch in one transaction. On a conflict, bisect it down to the contended object and retry that."""
     if await _commit(client, batch):
         return
@@ -291,7 +287,7 @@ async def _write(client: "Client", batch: list[Change], saved: Snapshot) -> None
     raise ClusterError(f"{change.key} keeps being modified by another client: stop that client first")
 
 
-async def _commit(client: "Client", batch: list[Change]) -> bool:
+async def _commit(client: Client, batch: list[Change]) -> bool:
     """Apply the changes in one transaction. Return False, with none applied, if a key has another revision by now."""
     compare = []
     success = []
@@ -306,9 +302,7 @@ async def _commit(client: "Client", batch: list[Change]) -> bool:
     return bool(response.get("succeeded"))
 
 
-async def _read(
-    client: "Client", key: str, end: str = "", *, serializable: bool = False
-) -> dict[str, tuple[bytes, int]]:
+async def _read(client: Client, key: str, end: str = "", *, serializable: bool = False) -> dict[str, tuple[bytes, int]]:
     """Read ``key``, or the range up to ``end``, and return ``(value, mod revision)`` by key."""
     body = {"key": _encoded(key.encode()), **({"rangeEnd": _encoded(end.encode())} if end else {})}
     response = await client.json("POST", "/v3/kv/range", body={**body, "serializable": serializable})

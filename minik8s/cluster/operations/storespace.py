@@ -16,6 +16,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import diskspace
+from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client
@@ -34,8 +35,6 @@ _OBJECTS = (b"/registry/", b"/registry0")
 
 async def is_full(home: Home) -> bool:
     """Return whether a member on this machine answers, and has the alarm NOSPACE."""
-    from minik8s.kubeclient import ApiError, TransportError
-
     for member in store_members(home):
         try:
             async with snapshots.store(home, member) as client:
@@ -95,8 +94,6 @@ async def _alarms(client: "Client") -> list[dict[str, str]]:
 
 
 async def _answers(home: Home, member: str) -> bool:
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         async with snapshots.store(home, member) as client:
             await _status(client)
@@ -106,8 +103,6 @@ async def _answers(home: Home, member: str) -> bool:
 
 
 async def _drop_history(client: "Client") -> None:
-    from minik8s.kubeclient import ApiError
-
     revision = (await client.json("POST", "/v3/kv/range", body={"key": "AA=="}))["header"]["revision"]
     try:
         body = {"revision": revision, "physical": True}

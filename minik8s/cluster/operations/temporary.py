@@ -11,7 +11,9 @@ This module imports little, so that the reaper starts in milliseconds.
 
 import fcntl
 import os
+import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
@@ -19,12 +21,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    import subprocess
+from minik8s.cluster.operations.down import take_down
+from minik8s.cluster.operations.up import up
+from minik8s.cluster.processes.control import environment
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home, root
 
+if TYPE_CHECKING:
     from minik8s.cluster.operations.up import Result, UpOptions
-    from minik8s.cluster.progress import Progress
-    from minik8s.cluster.state.home import Home
     from minik8s.cluster.state.spec import Spec
 
 #: The name of a temporary cluster within its home.
@@ -56,7 +60,7 @@ class Temporary:
     exits.
     """
 
-    home: "Home"
+    home: Home
     spec: "Spec"
     kept: TemporaryHome
 
@@ -76,14 +80,12 @@ class Temporary:
 
 
 def start(
-    options: "UpOptions", progress: "Progress", begin: "Callable[[UpOptions, Progress], Result] | None" = None
+    options: "UpOptions", progress: Progress, begin: "Callable[[UpOptions, Progress], Result] | None" = None
 ) -> Temporary:
     """Start a temporary cluster named :data:`NAME`. Raises ClusterError, and then leaves nothing behind.
 
     ``begin`` replaces :func:`cluster.operations.up.up` as the function that starts it.
     """
-    from minik8s.cluster.operations.up import up
-
     temporary_home = create_home()
     try:
         result = (begin or up)(replace(options, name=NAME, parent=temporary_home.folder), progress)
@@ -95,11 +97,6 @@ def start(
 
 def create_home() -> TemporaryHome:
     """Create a temporary MK8S_HOME directory, and start the reaper process that removes it when this process exits."""
-    import subprocess
-
-    from minik8s.cluster.processes.control import environment
-    from minik8s.cluster.state.home import root
-
     parent = root() / ".temporary"
     parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _Lock(parent):  # or another reaper could find this home before it is locked
@@ -142,12 +139,6 @@ def _remove(folder: Path) -> None:
     """Purge all clusters in a temporary home, then delete the directory."""
     if not folder.exists():
         return
-    import shutil
-
-    from minik8s.cluster.operations.down import take_down
-    from minik8s.cluster.progress import Progress
-    from minik8s.cluster.state.home import Home
-
     for path in [*folder.glob("*/run")]:
         home = Home.at(path.parent)
         with home.locked(lambda: None):

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.host.networking import network, ports, rootless
 from minik8s.cluster.operations.up import UpOptions, start
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
@@ -33,8 +33,6 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
             raise ClusterError(f"nothing was upgraded: {full_disk}")
         spec = provider.spec
         if spec.rootless:
-            from minik8s.cluster.host.networking import rootless
-
             rootless.inside(home, lambda: _upgrade(home, spec, progress, timeout))
         else:
             _upgrade(home, spec, progress, timeout)

@@ -8,6 +8,8 @@ from urllib.parse import urlsplit
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import system
+from minik8s.kubeclient.http import HttpClient
+from minik8s.kubeclient.wire import ConnectError, ReadTimeout, TransportError
 
 _TIMEOUT = 3.0
 
@@ -24,9 +26,6 @@ class HealthClient:
 
     async def ask(self, process: Process, timeout: float = _TIMEOUT) -> str:
         """Probe a process's readiness endpoint. Return ``ok`` or a short description of the failure."""
-        from minik8s.kubeclient.http import HttpClient
-        from minik8s.kubeclient.wire import ConnectError, ReadTimeout, TransportError
-
         parts = urlsplit(process.readyz)
         client = HttpClient(f"{parts.scheme}://{parts.netloc}", lambda: self._context)
         try:

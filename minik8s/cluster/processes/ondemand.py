@@ -8,10 +8,11 @@ import contextlib
 import gc
 import re
 import selectors
+import ssl
 import time
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import gateway
@@ -21,9 +22,6 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
 from minik8s.componentbase.backoff import Backoff
-
-if TYPE_CHECKING:
-    import ssl
 
 #: Seconds before the first watches, to keep out of start-up's way, and before reopening a watch that ended or failed.
 _INITIAL_DELAY = 2.0
@@ -58,13 +56,11 @@ class Supervisor(Protocol):
     def reload(self) -> None: ...
 
 
-def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> "ssl.SSLSocket":
+def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> ssl.SSLSocket:
     """Send a GET to an API server as the administrator, and return the socket with the response unread.
 
     Raises OSError.
     """
-    import ssl
-
     from minik8s.kubeclient.blocking import BlockingClient
     from minik8s.kubeclient.wire import TransportError
 
@@ -212,8 +208,6 @@ class OnDemandStarter:
         """Read from the watch on the API ``path``. On an ADDED event, start the process that the object needs; if the
         watch ended, schedule a retry.
         """
-        import ssl
-
         if path not in self._watches:
             return  # closed by an earlier event of this iteration
         connection = self._watches[path]

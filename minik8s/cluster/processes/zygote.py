@@ -18,9 +18,11 @@ import os
 import runpy
 import signal
 import socket
+import subprocess
 import sys
 import traceback
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import orjson
@@ -30,7 +32,7 @@ from minik8s.cluster.processes.loadedcode import LoadedCode
 from minik8s.cluster.processes.terminal import Terminal
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import debugging
+from minik8s.componentbase import clock, debugging
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns
 
@@ -178,7 +180,6 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
         if pulls_from_machine or process.module == "minik8s.proxy":  # which relays the machine's DNS and HTTP proxy
             netns.keep_machine_network()
         netns.enter(f"/run/netns/{process.namespace}")
-    from minik8s.componentbase import clock
     from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 
     # The supervisor never runs two of one name, so a restarted leader need not wait for its own Lease to expire.
@@ -208,9 +209,6 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
 
 def _without_insecure_port(process: Process) -> Process:
     """Add ``--port=0`` if upstream's binary still has that flag. Old releases serve plain HTTP on all addresses."""
-    import subprocess
-    from dataclasses import replace
-
     probe = subprocess.run([process.program, "--port=0", "--version"], capture_output=True, check=False)
     return process if probe.returncode else replace(process, flags=("--port=0", *process.flags))
 

@@ -8,8 +8,11 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.host import hostchecks
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning import machine
+from minik8s.cluster.planning._upstream import checks
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.processes import control, loadedcode
+from minik8s.cluster.providers import _switching
 from minik8s.cluster.providers._allocation import allocate_network, check_subnet
 from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state import inventory, pidfile
@@ -44,8 +47,6 @@ def preflight(startup: Startup) -> None:
         accept_less = startup.stored is not None or options.runtime is not None
         hostchecks.preflight(spec, startup.netns_error, startup.progress, accept_less=accept_less)
     if "upstream" in spec.settings:
-        from minik8s.cluster.planning._upstream import checks
-
         checks.preflight(spec, startup.home)
 
 
@@ -60,8 +61,6 @@ def _check_own_cni(spec: Spec, netns_error: str) -> None:
 
 
 def _check_publishing(spec: Spec) -> None:
-    from minik8s.cluster.planning import machine
-
     if not spec.bridged or spec.rootless or spec.dual or "layout" in spec.settings:
         raise ClusterError("--publish-services needs root, IPv4 only and no kubeadm layout: use extraPortMappings")
     if missing := network.missing_program():
@@ -78,8 +77,6 @@ def starting(startup: Startup, provision_nodes: Callable[[Startup], None]) -> It
     stored = startup.stored
     _create_directories(startup)
     if stored and stored.settings.get("upstream") != spec.settings.get("upstream"):
-        from minik8s.cluster.providers import _switching
-
         _switching.vacate_nodes(stored, spec, home, startup.progress)
     supervisor = control.supervisor_alive(home)
     startup.running_components = _running_components(home)

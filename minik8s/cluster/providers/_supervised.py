@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile
@@ -142,7 +143,6 @@ class SupervisedProvider(Provider):
     def upgrade(self, progress: Progress, timeout: float) -> None:
         import asyncio
 
-        from minik8s.apimachinery.release import BUILD
         from minik8s.cluster.processes import control
         from minik8s.cluster.processes.health import HealthClient
         from minik8s.cluster.providers._rollout import await_healthy

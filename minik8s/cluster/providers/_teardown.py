@@ -11,6 +11,7 @@ import time
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import scope
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
@@ -220,8 +221,6 @@ def start_removing_pods(
         flags = [f"--endpoint={spec.runtime_endpoint(home)}"]
     runtimes = {node: [module, *flags] for node in nodes}
     if "upstream" in spec.settings:
-        from minik8s.cluster.planning._upstream import selection
-
         for node in nodes:
             if selection.program_of(spec, f"kubelet-{node}"):
                 runtimes[node] = ["minik8s.kubelet.cri.containerd", f"--home={selection.runtime_home(home, node)}"]

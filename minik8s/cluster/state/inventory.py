@@ -14,6 +14,7 @@ import errno
 import json  # orjson refuses file names that are not UTF-8
 import os
 import re
+import shutil
 import stat
 from collections.abc import Iterator
 from fnmatch import translate
@@ -244,8 +245,6 @@ def _is_our_mount(name: str, point: Path) -> bool:
 
 def remove_tree(path: Path) -> None:
     """Delete a directory that has no mounts, even if a pod has made parts of it read-only."""
-    import shutil
-
     try:
         shutil.rmtree(path)
     except PermissionError:
@@ -259,8 +258,6 @@ def remove_tree(path: Path) -> None:
 
 def remove_secret_volumes(root_dir: Path) -> list[str]:
     """Remove a stopped node's secret volumes that were on the disk instead of a tmpfs, and return any errors."""
-    import shutil
-
     problems = []
     for plugin in ("secret", "projected"):
         for volume in root_dir.glob(f"pods/*/volumes/kubernetes.io~{plugin}/*"):

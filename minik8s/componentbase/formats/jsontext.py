@@ -2,6 +2,7 @@
 standard library. Importing orjson takes 15 ms, too much for a short command.
 """
 
+import json
 import sys
 from typing import Any
 
@@ -15,8 +16,6 @@ def loads(content: bytes) -> Any:
         import orjson
 
         return orjson.loads(content)
-    import json
-
     return json.loads(content)
 
 
@@ -26,6 +25,4 @@ def dumps(value: Any) -> bytes:
         import orjson
 
         return orjson.dumps(value)
-    import json
-
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()

@@ -5,6 +5,7 @@ import errno
 import fcntl
 import os
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -70,8 +71,6 @@ def keep_machine_network() -> None:
 
     A separate thread is needed because a process without root cannot switch back to the host's namespace.
     """
-    from concurrent.futures import ThreadPoolExecutor
-
     global _machine
     _machine = ThreadPoolExecutor(1, "machine-network")
     _machine.submit(int).result()  # threads start on first use

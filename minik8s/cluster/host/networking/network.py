@@ -17,12 +17,15 @@ from ipaddress import ip_address, ip_interface, ip_network
 from pathlib import Path
 from typing import Any
 
+from minik8s.apimachinery import addresses, podnetworks
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import edge, ipv6, packetfilter
+from minik8s.cluster.host import _filesystem as filesystem
+from minik8s.cluster.host.networking import edge, firewall, ipv6, packetfilter
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.componentbase.host import system
-from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux import netns, nftables
+from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route, Rtnetlink
 
@@ -50,8 +53,6 @@ def packet_filter_error() -> str:
     """Return why NAT rules cannot be written in this network namespace, or an empty string if they can."""
     if has_iptables():
         return ""
-    from minik8s.componentbase.linux.nftables import Nftables
-
     try:
         with Nftables() as netlink:
             netlink.chains()
@@ -188,8 +189,6 @@ def release(owner: str) -> None:
 
 def ensure(spec: Spec, owner: str) -> None:
     """Create the missing bridge, node namespaces and filter rules. Idempotent, also after an interrupted ``up``."""
-    from minik8s.cluster.host.networking import firewall
-
     _ensure_bridge(spec, owner)
     ensure_nodes(spec, spec.node_names)
     with configuring() as netlink:
@@ -210,8 +209,6 @@ def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
 
     ``tables`` names the nftables tables suspected of blocking it; None looks them up.
     """
-    from minik8s.cluster.host.networking import firewall
-
     if not spec.bridged or spec.rootless or not spec.node_names:
         return ""
     with configuring():
@@ -309,8 +306,6 @@ def enable_forwarding() -> None:
     if has_iptables():
         run(["iptables", "-w", "5", "-P", "FORWARD", "DROP"])
     else:
-        from minik8s.componentbase.linux import nftables
-
         with nftables.Nftables() as netlink:  # the very chain that iptables would use, should it be installed later
             netlink.put_chain(nftables.Chain("filter", "FORWARD", nftables.FORWARD, drops=True))
     sysctl.write_text("1")
@@ -327,8 +322,6 @@ def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
 
 
 def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
-    from minik8s.apimachinery import addresses, podnetworks
-
     cluster_cidr = spec.cluster_cidr if version == 4 else spec.cluster_cidr6
     node_address = spec.node_address if version == 4 else spec.node_address6
     pod_cidrs = podnetworks.granted(nodes, addresses.network(cluster_cidr, version), family=version)
@@ -355,8 +348,6 @@ _PROGRAMS = {4: "iptables", 6: "ip6tables"}
 def _ensure_filter(spec: Spec, routing: Rtnetlink) -> None:
     uplinks = {version: edge.uplinks(routing, packetfilter.SERVICE_CIDRS[version]) for version in spec.families}
     if not spec.iptables:
-        from minik8s.componentbase.linux.nftables import Nftables
-
         with Nftables() as netlink:
             netlink.replace_table(packetfilter.nftables_chains(spec, uplinks[4]))
         return
@@ -410,14 +401,10 @@ def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None =
         netlink.delete_link(spec.link(node))
         netns.delete(NETNS / spec.namespace(node))
         if "layout" in spec.settings:
-            from minik8s.cluster.host import _filesystem as filesystem
-
             filesystem.remove(spec.namespace(node))
 
 
 def _remove_filter(spec: Spec) -> None:
-    from minik8s.cluster.host.networking import firewall
-
     firewall.revoke(spec)
     for program in (_PROGRAMS[version] for version in spec.families if spec.iptables):
         lines = []

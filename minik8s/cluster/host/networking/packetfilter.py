@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cluster.host.networking import ipv6
 from minik8s.cluster.state.spec import SERVICE_CIDR, SERVICE_CIDR6, Spec
+from minik8s.componentbase.linux import nftables as nft
 
 if TYPE_CHECKING:
     from minik8s.componentbase.linux.nftables import Chain
@@ -84,8 +85,6 @@ def nftables_chains(spec: Spec, uplinks: Sequence[str] = ()) -> "dict[Chain, lis
 
     Other tables may still drop the traffic; :mod:`cluster.host.networking.firewall` handles those.
     """
-    from minik8s.componentbase.linux import nftables as nft
-
     bridge = spec.bridge
     foreign_source = b"".join(nft.saddr(network, negate=True) for network in spec.networks)
     foreign_destination = b"".join(nft.daddr(network, negate=True) for network in spec.networks)

@@ -35,6 +35,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux import nftables as nft
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
 
 _LOOPBACK_CHAIN = "MK8S-LOOPBACK"
@@ -388,8 +389,6 @@ COMMIT
 
 def _redirect_by_nftables(own_ports: list[int] | None, pod_range: str = "") -> None:
     """Write the egress redirect rules with nftables; with ``own_ports``, also those of :func:`share_loopback`."""
-    from minik8s.componentbase.linux import nftables as nft
-
     loopback = "127.0.0.0/8"
     to_relay = nft.redirect(EGRESS_PORT)
     external = nft.daddr(_CLUSTER_SUBNETS, negate=True) + nft.daddr(loopback, negate=True)

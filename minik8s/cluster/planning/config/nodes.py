@@ -7,12 +7,11 @@ registered.
 from typing import Any
 
 from minik8s.cluster.state.home import Home
+from minik8s.kubeclient import Client, Config
 
 
 async def sync_labels_and_taints(home: Home, wanted: dict[str, dict[str, Any]]) -> None:
     """Patch each Node with its configured ``labels`` and ``taints``, keeping those that others have added."""
-    from minik8s.kubeclient import Client, Config
-
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-up") as client:
         listed = await client.resource("v1", "nodes").list()
         for node in listed["items"]:

@@ -5,8 +5,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from pydantic import ValidationError
+
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import listen
+from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.state.spec import Settings
 
@@ -118,8 +121,6 @@ def _upstream(config: Cluster, nodes: dict[str, Node], folder: Path) -> dict[str
         paths |= {f"{component}-{name}": path for component, path in node.upstream.items()}
     if not paths:
         return {}
-    from minik8s.cluster.planning._upstream import selection
-
     return selection.merged({}, {name: selection.locate(path, folder) for name, path in paths.items()})
 
 
@@ -176,8 +177,6 @@ def _node_flags(node: Node, registration: dict[str, Any], folder: Path) -> list[
 
 def registration_flags(labels: list[str], taints: list[str]) -> list[str]:
     """Return the kubelet flags for ``KEY=VALUE`` labels and ``KEY[=VALUE]:EFFECT`` taints. Raises ClusterError."""
-    from pydantic import ValidationError
-
     parsed = []
     for taint in taints:
         pair, _, effect = taint.partition(":")

@@ -8,6 +8,7 @@ from typing import Any
 import orjson
 
 from minik8s.cluster.certs.kubeconfig import update
+from minik8s.componentbase.auth import kubeconfigfile
 
 
 def write_kubeconfig(content: bytes, target: Path) -> None:
@@ -25,8 +26,6 @@ def write_kubeconfig(content: bytes, target: Path) -> None:
 
 def _read_kubeconfig(path: Path) -> dict[str, Any]:
     """Return the kubeconfig in a regular file; empty for anything else."""
-    from minik8s.componentbase.auth import kubeconfigfile
-
     if path.is_symlink() or not path.is_file():
         return {}
     try:

@@ -13,6 +13,7 @@ import sys
 import time
 from typing import Any, NoReturn
 
+from minik8s.cluster.host.networking import edge
 from minik8s.cluster.providers.compose._containers import (
     CONTAINERIZED,
     SERVICE,
@@ -21,6 +22,8 @@ from minik8s.cluster.providers.compose._containers import (
     lock_node,
     services,
 )
+from minik8s.cluster.state.spec import SERVICE_CIDR
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
 _RETRY_SECONDS = 1.0
 
@@ -55,10 +58,6 @@ def run(options: argparse.Namespace) -> NoReturn:
 
 def _reject_unassigned_addresses(kubelet_flags: list[str]) -> None:
     """Keep packets to unassigned pod and Service addresses from leaving this node by the engine's network."""
-    from minik8s.cluster.host.networking import edge
-    from minik8s.cluster.state.spec import SERVICE_CIDR
-    from minik8s.componentbase.linux.rtnetlink import Rtnetlink
-
     with Rtnetlink() as netlink:
         for argument in kubelet_flags:
             flag, _, cidrs = argument.partition("=")

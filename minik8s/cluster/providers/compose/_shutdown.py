@@ -24,6 +24,7 @@ from minik8s.cluster.providers.compose._containers import (
     services,
 )
 from minik8s.cluster.providers.compose._kubeconfig import remove_kubeconfig
+from minik8s.cluster.state.inventory import remove_secret_volumes
 
 #: Between SIGTERM and SIGKILL, as `docker compose stop` gives any container.
 _POD_GRACE_SECONDS = 10
@@ -86,8 +87,6 @@ def _remove_pods(nodes: list[Path], on_host: str) -> None:
 
     Other volumes stay until ``docker compose down --volumes``.
     """
-    from minik8s.cluster.state.inventory import remove_secret_volumes
-
     purge = [sys.executable, "-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={ENGINE}"]
     purge.append(f"--grace-period={_POD_GRACE_SECONDS}")
     env = os.environ | CONTAINERIZED

@@ -13,16 +13,15 @@ from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
 
+from minik8s.cluster.providers.compose import _admin, _node, _readiness
 from minik8s.cluster.providers.compose._containers import host_path_of
 from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig
+from minik8s.kubeclient import Client, Config
 
 __all__ = ["host_path_of", "main", "write_kubeconfig"]
 
 
 async def _wait(options: argparse.Namespace) -> None:
-    from minik8s.cluster.providers.compose import _readiness
-    from minik8s.kubeclient import Client, Config
-
     async with Client(Config.load(options.kubeconfig), user_agent="mk8s-compose", timeout=10.0) as client:
         await _readiness.wait_for(options.node, partial(_readiness.check_node, client, options.node))
     options.ready_file.touch()
@@ -58,14 +57,10 @@ def main(argv: list[str] | None = None) -> int:
     if options.command == "folder":
         print(host_path_of(options.path))
     elif options.command == "node":
-        from minik8s.cluster.providers.compose import _node
-
         _node.run(options)
     elif options.command == "wait":
         asyncio.run(_wait(options))
     else:
-        from minik8s.cluster.providers.compose import _admin
-
         return _admin.run(options)
     return 0
 

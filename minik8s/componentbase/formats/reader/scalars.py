@@ -5,8 +5,10 @@ to JSON in ``sigs.k8s.io/yaml``.
 (too large for a float) stay strings. Functions here raise ValueError with the cause; the caller adds the position.
 """
 
+import base64
 import math
 import re
+from array import array
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -112,8 +114,6 @@ def resolve_tagged(tag: str, text: str) -> Any:
     """Resolve a scalar with an explicit tag. With an unknown tag, such as ``!vault``, it stays a string."""
     name = tag.removeprefix(TAG) if tag.startswith(TAG) else ""
     if name == "binary":
-        import base64
-
         try:
             data = base64.b64decode(text.replace("\n", "").replace("\r", ""), validate=True)
         except ValueError:
@@ -162,8 +162,6 @@ def _float32_text(number: float) -> str:
     """Format a number like Go's ``strconv.FormatFloat(number, 'g', -1, 32)``. Infinities and NaN are written as in
     YAML: ``.inf``, ``-.inf`` and ``.nan``.
     """
-    from array import array
-
     single = array("f", [number])[0]
     if not math.isfinite(single):
         return {"inf": ".inf", "-inf": "-.inf", "nan": ".nan"}[str(single)]
