@@ -14,6 +14,7 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver._gojson import escape_like_go
+from minik8s.apiserver.protobuf._memo import Memo
 from minik8s.apiserver.protobuf.decode import (
     _DOUBLE,
     _EXTENSIONS,
@@ -39,6 +40,15 @@ _SECOND = timedelta(seconds=1)
 #: The tags of fields 1 and 2, if they are varints.
 _FIRST_VARINT = b"\x08"
 _SECOND_VARINT = b"\x10"
+#: The fields that replicas usually share, by message. Whole containers differ, in the name of the token's volume.
+_SHARED_FIELDS = {
+    "ObjectMeta": ("labels", "ownerReferences"),
+    "PodSpec": ("affinity", "tolerations", "topologySpreadConstraints"),
+    "Container": ("env", "ports", "resources", "livenessProbe", "readinessProbe", "startupProbe", "securityContext"),
+    "ContainerStatus": ("allocatedResources", "resources"),
+    "VolumeSource": ("projected",),
+}
+_memo = Memo()
 
 
 def encode_body(obj: Object) -> bytes:
@@ -163,6 +173,9 @@ def _fields(message: str) -> dict[str, _Field]:
             fields[name] = (None, _double_writer(number))
         else:
             fields[name] = (_length_heads(number), _writer(kind))
+    for name in _SHARED_FIELDS.get(message.rpartition(".")[2], ()):
+        heads, encode = fields[name]
+        fields[name] = (heads, _memo.wrap(encode))
     return fields
 
 
@@ -209,6 +222,7 @@ def _map_writer(number: int, kind: str) -> Write:
     return write
 
 
+@functools.lru_cache(maxsize=16)  # the times in one object repeat
 def _time(text: str) -> bytes:
     moment = datetime.fromisoformat(text)
     seconds = encode_varint((moment - EPOCH) // _SECOND)
