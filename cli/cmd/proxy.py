@@ -10,9 +10,10 @@ from urllib.parse import unquote, urlsplit
 
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, concurrent
-from minik8s.componentbase.net import relay
+from minik8s.componentbase.net import keepalive, relay
 from minik8s.componentbase.net.httprequest import encode_head
 from minik8s.kubeclient.http import route
+from minik8s.kubeclient.wire import CONNECT_TIMEOUT
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ProxyOptions
@@ -97,11 +98,13 @@ async def _serve(
 
     server = urlsplit(session.config.server)
     tls = session.client.tls
-    upstream_reader, upstream = await asyncio.open_connection(
-        **await route(session.config.proxy_url, server.hostname or "", server.port or (443 if tls else 80)),
-        ssl=tls() if tls else None,
-        server_hostname=(session.config.tls_server_name or server.hostname) if tls else None,
-    )
+    async with asyncio.timeout(CONNECT_TIMEOUT):
+        upstream_reader, upstream = await asyncio.open_connection(
+            **await route(session.config.proxy_url, server.hostname or "", server.port or (443 if tls else 80)),
+            ssl=tls() if tls else None,
+            server_hostname=(session.config.tls_server_name or server.hostname) if tls else None,
+        )
+    keepalive.guard_stream(upstream_reader, upstream)
     upgrade = any(name == "upgrade" for name, _ in headers)
     upstream_headers = [(name, value) for name, value in headers if name not in _REPLACED]
     upstream_headers += [

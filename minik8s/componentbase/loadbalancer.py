@@ -27,7 +27,7 @@ from urllib.parse import urlsplit
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.host import system
-from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net import httpstream, keepalive
 from minik8s.componentbase.net.httpstream import Connection, HttpError, Location
 from minik8s.componentbase.net.listeners import listen, take_over
 from minik8s.componentbase.net.relay import join
@@ -260,6 +260,7 @@ async def _begin_handshake(backend: _Backend, hello: bytes) -> _Handshake:
     except BaseException:
         writer.close()
         raise
+    keepalive.guard_stream(reader, writer)  # clients' probes reach only this process
     return _Handshake(backend, (reader, writer), answer)
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import httptools
 
-from minik8s.componentbase.net import socketerror
+from minik8s.componentbase.net import keepalive, socketerror
 from minik8s.kubeclient.wire import (
     CONNECT_TIMEOUT,
     ConnectionBroken,
@@ -50,9 +50,9 @@ class _Connection(ResponseReader):
         self._socket.settimeout(timeout)
         try:
             data = self._socket.recv(_CHUNK)
-        except TimeoutError:
-            raise ReadTimeout.after(timeout) from None
         except OSError as error:
+            if isinstance(error, TimeoutError) and error.errno is None:  # the kernel's ETIMEDOUT has the same class
+                raise ReadTimeout.after(timeout) from None
             raise ConnectionBroken(socketerror.reason(error)) from error
         if data:
             try:
@@ -153,6 +153,7 @@ class BlockingClient(Transport):
             else:
                 sock = socket.create_connection((self._host, self._port), timeout)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            keepalive.guard_requests(sock)
             if not self._context:
                 return sock
             with sock:  # closed if the context cannot be made; wrap_socket detaches it otherwise

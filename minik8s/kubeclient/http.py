@@ -12,7 +12,7 @@ from typing import Any
 import httptools
 import orjson  # noqa: F401 - worth its import in a long-lived process; formats.jsontext uses it once it is loaded
 
-from minik8s.componentbase.net import socketerror
+from minik8s.componentbase.net import keepalive, socketerror
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.wire import (
     CONNECT_TIMEOUT,
@@ -89,6 +89,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
+        keepalive.guard_requests(transport.get_extra_info("socket"))
 
     def data_received(self, data: bytes) -> None:
         self.last_activity = self._pool.clock()

@@ -24,7 +24,7 @@ from wsproto.events import (
     TextMessage,
 )
 
-from minik8s.componentbase.net import relay, socketerror
+from minik8s.componentbase.net import keepalive, relay, socketerror
 from minik8s.kubeclient.http import route
 from minik8s.kubeclient.rest import Client, error_from_response
 from minik8s.kubeclient.wire import CONNECT_TIMEOUT, ConnectError, ConnectionBroken
@@ -133,6 +133,7 @@ async def connect(client: Client, path: str, params: Parameters, protocols: list
     except (OSError, TimeoutError) as error:
         raise ConnectError(f"cannot connect to {parts.netloc}: {socketerror.reason(error)}") from error
     relay.defer_eof(writer.transport)
+    keepalive.guard_stream(reader, writer)
     channels = Channels(reader, writer)
     headers = [(name.encode(), value.encode("latin-1")) for name, value in client.identity().items()]
     target = f"{parts.path.rstrip('/')}{path}?{urlencode(params, doseq=True)}"
