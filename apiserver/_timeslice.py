@@ -11,7 +11,7 @@ system calls, and could not be cancelled.
 import asyncio
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from time import monotonic
@@ -31,7 +31,7 @@ SLICE_SECONDS = 0.002
 
 
 class ClientGone(Exception):
-    """The client disconnected while its request was waiting for a turn."""
+    """The client disconnected while its request was waiting."""
 
 
 class _Request(Protocol):
@@ -44,7 +44,7 @@ class _Request(Protocol):
 class Account:
     """The seconds that a request has used of its current slice. ``request`` is None for the server's own work."""
 
-    __slots__ = ("is_direct", "is_finishing", "request", "task", "used")
+    __slots__ = ("is_direct", "is_finishing", "is_interruptible", "request", "task", "used", "was_interrupted")
 
     def __init__(self) -> None:
         self.request: _Request | None = None
@@ -52,6 +52,8 @@ class Account:
         self.used = 0.0
         self.is_direct = False
         self.is_finishing = False
+        self.is_interruptible = False
+        self.was_interrupted = False
 
     def open(self, request: _Request) -> None:
         """Charge the work of the current task, and of the tasks that it starts, to a request."""
@@ -71,6 +73,12 @@ class Account:
         connection = self.request.scope.get("connection")
         return connection is not None and connection.transport.is_closing()
 
+    def interrupt(self) -> None:
+        """Cancel the request's task, if it is within ``interruptible``."""
+        if self.is_interruptible and self.task is not None:
+            self.was_interrupted = True
+            self.task.cancel()
+
 
 _BACKGROUND = Account()
 _account = ContextVar("time slice account", default=_BACKGROUND)
@@ -89,9 +97,32 @@ def run_to_completion() -> None:
     _account.get().is_finishing = True
 
 
+async def interruptible(handler: Callable[[Any], Awaitable[_T]], request: _Request) -> _T:
+    """Call a handler, and cancel it if the client goes, whatever it waits for. Raises ``ClientGone`` then."""
+    account = _account.get()
+    if account.is_abandoned():
+        raise ClientGone
+    request.scope["connection"].on_lost(account.interrupt)
+    account.is_interruptible = True
+    try:
+        return await handler(request)
+    except asyncio.CancelledError:
+        if account.was_interrupted and account.task is not None and not account.task.uncancel():
+            raise ClientGone from None
+        raise
+    finally:
+        account.is_interruptible = False
+
+
+def forbid_interruption() -> None:
+    """End the effect of ``interruptible``, before a step whose outcome must be known."""
+    _account.get().is_interruptible = False
+
+
 @contextmanager
 def as_server_work() -> Iterator[None]:
     """Charge work that other requests wait for to the server, so that it does not queue behind one user's requests."""
+    forbid_interruption()
     token = _account.set(_BACKGROUND)
     try:
         yield

@@ -227,6 +227,10 @@ class Request:
         self._body: bytes | None = None
 
     @property
+    def is_http2(self) -> bool:
+        return self.scope.get("http_version") == "2"
+
+    @property
     def query(self) -> dict[str, str]:
         """Return the first value of each query parameter, like Go's ``Values.Get``."""
         if self._query is None:

@@ -7,6 +7,9 @@ from minik8s.apiserver._timeslice import Account
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.responsewriters import write_error
+from minik8s.apiserver.user import ANONYMOUS
+
+_STRANGERS = ("", ANONYMOUS)
 
 
 class RequestInfoFilter:
@@ -42,4 +45,6 @@ class RequestInfoFilter:
             if request.inflight:
                 self._metrics.inflight[request.inflight] -= 1
             request.release_seats()
+            if request.user.name in _STRANGERS and request.is_http2:
+                scope["connection"].shutdown()  # as upstream, so that a flood without credentials costs handshakes
             del scope[REQUEST]  # an idle connection keeps its last scope, and must not keep the body with it

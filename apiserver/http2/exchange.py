@@ -54,7 +54,7 @@ class Exchange(Stream):
     async def run(self, app: ASGIApp, scope: dict[str, Any]) -> None:
         """Run the application. Reset the stream if it fails or leaves the response unfinished."""
         try:
-            if not self.local_closed:
+            if not (self.local_closed or self.connection.closed):
                 await app(scope, self.receive, self.send)
                 if not self.is_closing():
                     log.error("%s %s: the response was left unfinished", scope["method"], scope["path"])

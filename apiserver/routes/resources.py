@@ -1,6 +1,7 @@
 """The router for API resources and aggregated APIs. Upstream: ``k8s.io/apiserver/pkg/endpoints/installer.go``."""
 
 import asyncio
+from collections.abc import Awaitable
 
 from fastapi import APIRouter
 from starlette.datastructures import URLPath
@@ -8,9 +9,11 @@ from starlette.routing import BaseRoute, Match, NoMatchFound
 
 from minik8s.apimachinery.errors import timeout
 from minik8s.apiserver._timeout import requested_timeout
+from minik8s.apiserver._timeslice import interruptible
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.handlers.dispatcher import ResourceDispatcher
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
+from minik8s.apiserver.response import Response, Stream
 from minik8s.apiserver.responsewriters import write_response
 
 
@@ -43,19 +46,27 @@ class ResourceRoute(BaseRoute):
     async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Dispatch the request within its timeout, and send the response. Watches and streams have no timeout."""
         request: Request = scope[REQUEST]
-        if request.info.verb == "watch" or request.info.is_long_running:
+        if request.info.verb == "watch":
             response = await self._dispatcher.serve(request)
+        elif request.info.is_long_running:
+            response = await self._serve(request)
         else:
             deadline = asyncio.timeout(self._timeout(request))
             try:
                 async with deadline:
-                    response = await self._dispatcher.serve(request)
+                    response = await self._serve(request)
             except TimeoutError:
                 if not deadline.expired():
                     raise
                 raise timeout("request did not complete within requested timeout - context deadline exceeded") from None
         if response is not None:  # None: the handler has upgraded the connection
             await write_response(request, response, self._context.metrics)
+
+    def _serve(self, request: Request) -> Awaitable[Response | Stream | None]:
+        """Dispatch the request. A reset of its HTTP/2 stream cancels it, unless it has begun to write to the store."""
+        if request.is_http2:
+            return interruptible(self._dispatcher.serve, request)
+        return self._dispatcher.serve(request)
 
     def _timeout(self, request: Request) -> float:
         """Return the client's ``timeout`` parameter in seconds, capped by ``--request-timeout``."""

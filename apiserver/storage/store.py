@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Protocol
 import orjson
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver._timeslice import run_to_completion
+from minik8s.apiserver._timeslice import forbid_interruption, run_to_completion
 from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.etcd_raft.client import (
     Compacted,
@@ -284,6 +284,7 @@ class Store:
         success += _nested([*puts, *deletes])
 
     async def _txn(self, compare: list[Any], success: list[Any], failure: list[Any]) -> TxnResult:
+        forbid_interruption()
         try:
             result = await self.transactions.txn(compare, success, failure)
         except EtcdError as error:

@@ -34,14 +34,13 @@ def _block_header() -> bytes:
     return int(bits[::-1], 2).to_bytes(len(bits) // 8, "little")
 
 
-_HEADER = _block_header()
+#: Copying a decompressor that has read the header is faster than building its tables again.
+_PRIMED = zlib.decompressobj(-zlib.MAX_WBITS)
+_PRIMED.decompress(_block_header())
 
 
 def decode(data: bytes) -> bytes:
     """Decode a string. Raises ``HPACKError`` if it is invalid."""
-    try:
-        text = zlib.decompress(_HEADER + data.translate(_REVERSED) + _END, -zlib.MAX_WBITS, 2 * len(data))
-    except zlib.error:
-        return decode_huffman(data)
+    text = _PRIMED.copy().decompress(data.translate(_REVERSED) + _END)
     padding = 8 * len(data) - sum(text.translate(_LENGTHS))
     return text if 0 <= padding < 8 else decode_huffman(data)

@@ -25,6 +25,9 @@ _TABLE_SIZE = 4096
 _FIELD_OVERHEAD = 32
 _FIRST_DYNAMIC = len(HeaderTable.STATIC_TABLE) + 1
 _MAX_INTEGER_BYTES = 6
+#: One byte can repeat the whole table. So beyond this size, a list may be only so many times as large as its block.
+_FREE_SIZE = 32 * 1024
+_MAX_EXPANSION = 16
 _is_name = re.compile(rb":?[-!#$%&'*+.^_`|~0-9a-z]+").fullmatch
 _has_control = re.compile(rb"[\x00-\x08\x0a-\x1f\x7f]").search
 
@@ -76,7 +79,7 @@ class TableDecoder(Generic[Meaning]):
     def _fields(self, block: bytes) -> list[Field]:
         table = self._table
         fields: list[Field] = []
-        room = self._max_list_size
+        room = min(self._max_list_size, _FREE_SIZE + _MAX_EXPANSION * len(block))
         offset = 0
         end = len(block)
         while offset < end:

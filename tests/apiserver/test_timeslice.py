@@ -161,6 +161,27 @@ async def test_a_request_that_has_written_to_the_store_survives_the_disconnect()
     assert await as_request(write(), is_closing=lambda: True) == 4950
 
 
+@pytest.mark.parametrize("writes", [False, True])
+async def test_a_reset_interrupts_a_request_unless_it_has_begun_to_write(writes):
+    callbacks = []
+    release = asyncio.Event()
+
+    async def txn(*_):
+        await release.wait()
+        return SimpleNamespace(succeeded=True, revision=1)
+
+    async def handler(request):
+        await (Store(SimpleNamespace(txn=txn)).create("key", b"value") if writes else txn())
+
+    request = SimpleNamespace(scope={"connection": SimpleNamespace(on_lost=callbacks.append)})
+    task = asyncio.create_task(as_request(_timeslice.interruptible(handler, request)))
+    await asyncio.sleep(0)
+    callbacks.pop()()
+    release.set()
+    await asyncio.wait([task])
+    assert isinstance(task.exception(), _timeslice.ClientGone) != writes
+
+
 async def test_a_small_request_runs_directly_until_a_call_outlasts_a_slice():
     async def small(first_duration):
         set_direct(True)

@@ -2,7 +2,8 @@
 
 import pytest
 
-from minik8s.apiserver import options
+from minik8s.apiserver import component, options
+from minik8s.apiserver.http2.connection import Http2Settings
 
 REQUIRED = ["--etcd-servers=http://127.0.0.1:1", "--client-ca-file=ca", "--cert-dir=/certs", "--bind-address=127.0.0.1"]
 
@@ -15,6 +16,18 @@ def test_flags_that_change_nothing_are_accepted():
         "--watch-cache-sizes=pods#10",
     ]
     assert options.read([*REQUIRED, *given]).watch_cache_sizes == "pods#10"
+
+
+def test_the_flags_of_http2_configure_the_server(capsys):
+    def settings(*given):
+        return component._http2(options.read([*REQUIRED, *given]))
+
+    assert settings() == Http2Settings(100, 0)
+    assert settings("--http2-max-streams-per-connection=7", "--goaway-chance=.02") == Http2Settings(7, 0.02)
+    assert settings("--disable-http2-serving") is None
+    with pytest.raises(SystemExit):
+        settings("--goaway-chance=0.03")
+    assert "0.03 is not between 0 and 0.02" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
