@@ -24,7 +24,7 @@ from minik8s.etcd_raft.http2.frames import ErrorCode, StreamFailed
 from minik8s.etcd_raft.http2.server import AcceptedConnection
 from minik8s.etcd_raft.http2.table import Field
 
-#: Upstream's values: streams per connection, and the unread body of one, which is also the largest frame.
+#: Upstream's values: streams per connection, and the unread body of one.
 DEFAULT_STREAMS = 100
 _WINDOW = 256 * 1024
 #: A reset frees its stream before its handler has ended. As in Go, handlers may outnumber streams by this factor.
@@ -56,7 +56,6 @@ class Http2Connection(AcceptedConnection):
         announced = {
             frames.MAX_CONCURRENT_STREAMS: settings.max_streams,
             frames.INITIAL_WINDOW_SIZE: _WINDOW,
-            frames.MAX_FRAME_SIZE: _WINDOW,
             frames.MAX_HEADER_LIST_SIZE: MAX_HEAD_BYTES,
         }
         super().__init__(announced, list)
