@@ -263,7 +263,7 @@ async def connect(location: Location) -> Connection:
     except TimeoutError:
         raise HttpError(f"{dial}: i/o timeout") from None
     except ssl.SSLCertVerificationError as error:
-        raise HttpError(f"tls: failed to verify certificate: x509: {_verification_error(error, name or '')}") from None
+        raise HttpError(_verification_error(error, name or "")) from None
     except ssl.SSLError as error:
         if error.reason == "WRONG_VERSION_NUMBER":
             raise HttpError("http: server gave HTTP response to HTTPS client") from None
@@ -277,14 +277,14 @@ async def connect(location: Location) -> Connection:
 
 
 def _verification_error(error: ssl.SSLCertVerificationError, name: str) -> str:
-    """Translate OpenSSL's verification error into Go's message. OpenSSL does not report the names that the certificate
-    has.
-    """
-    if error.verify_code == _EXPIRED:
-        return "certificate has expired or is not yet valid"
-    if error.verify_code in _MISMATCHES:
-        return f"certificate is not valid for {name}"
-    return "certificate signed by unknown authority"
+    """Return Go's message for a verification error. OpenSSL does not report the names that the certificate has."""
+    code = getattr(error, "verify_code", None)
+    if code is None:  # from ``servercerts``, in Go's words already
+        return str(error)
+    prefix = "tls: failed to verify certificate: x509: certificate"
+    if code == _EXPIRED:
+        return f"{prefix} has expired or is not yet valid"
+    return f"{prefix} is not valid for {name}" if code in _MISMATCHES else f"{prefix} signed by unknown authority"
 
 
 async def _send_body(writer: asyncio.StreamWriter, body: AsyncIterator[bytes] | bytes) -> None:
