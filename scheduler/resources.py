@@ -15,8 +15,6 @@ from minik8s.apimachinery.podresources import add, aggregate_resources, raise_to
 DEFAULT_MILLI_CPU = 100
 DEFAULT_MEMORY = 200 * 1024 * 1024
 
-_CORE = ("cpu", "memory", "ephemeral-storage")
-
 
 class Requests:
     """A pod's total resource requests. The ``nonzero_*`` values apply defaults to containers without requests."""

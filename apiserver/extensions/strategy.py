@@ -5,7 +5,7 @@ apiextensions-apiserver.
 from typing import Any
 
 from minik8s.apimachinery import errors, names
-from minik8s.apimachinery.errors import FieldError, StatusError, invalid_value
+from minik8s.apimachinery.errors import FieldError, StatusError, go_type, invalid_value
 from minik8s.apimachinery.meta import FOREGROUND_FINALIZER, ORPHAN_FINALIZER, Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.validation import objectmeta
@@ -105,7 +105,7 @@ class CustomStrategy(Strategy):
             value = at(obj, path, 0)
             if type(value) is not int:
                 text = format_number(value) if isinstance(value, float) else _format_value(value)
-                detail = f"{path} accessor error: {text} is of the type {_go_type(value)}, expected int64"
+                detail = f"{path} accessor error: {text} is of the type {go_type(value)}, expected int64"
                 field_errors.append(invalid_value(path, 0, detail))
             elif value < 0:
                 field_errors.append(invalid_value(path, value, "should be a non-negative integer"))
@@ -115,7 +115,7 @@ class CustomStrategy(Strategy):
         selector = at(obj, scaling.selector_path, "") if scaling.selector_path else ""
         if not isinstance(selector, str):
             path = scaling.selector_path
-            detail = f"{path} accessor error: {selector} is of the type {_go_type(selector)}, expected string"
+            detail = f"{path} accessor error: {selector} is of the type {go_type(selector)}, expected string"
             field_errors.append(invalid_value(path, "", detail))
         return field_errors
 
@@ -148,8 +148,3 @@ def _format_value(value: Any) -> str:
     if value is None:
         return ""
     return str(value).lower() if isinstance(value, bool) else str(value)
-
-
-def _go_type(value: Any) -> str:
-    names = {str: "string", bool: "bool", int: "int64", float: "float64", list: "[]interface {}", type(None): "<nil>"}
-    return names.get(type(value), "map[string]interface {}")

@@ -26,10 +26,6 @@ if TYPE_CHECKING:
 
 _PAGE = 500
 _EXPIRED_LIST = "The resourceVersion for the provided list is too old."
-_EXPIRED_CONTINUE = (
-    "The provided continue parameter is too old to display a consistent list result. You can start a new list without "
-    "the continue parameter."
-)
 _INCONSISTENT_CONTINUE = (
     "The provided continue parameter is too old to display a consistent list result. You can start a new list without "
     "the continue parameter, or use the continue token in this response to retrieve the remainder of the results. "

@@ -150,6 +150,12 @@ _ESCAPES = {
 }  # fmt: skip
 
 
+def go_type(value: Any) -> str:
+    """Name the type of a decoded JSON value as Go's ``%T`` does."""
+    names = {str: "string", bool: "bool", int: "int64", float: "float64", list: "[]interface {}", type(None): "<nil>"}
+    return names.get(type(value), "map[string]interface {}")
+
+
 def quote(text: str) -> str:
     """Quote a string as Go's ``%q`` does."""
     if text.isprintable() and '"' not in text and "\\" not in text:

@@ -11,6 +11,7 @@ import signal
 import time
 from pathlib import Path
 
+from minik8s.componentbase.host.system import mount_points
 from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
@@ -95,13 +96,6 @@ def _remove(cgroups: Cgroups) -> str:
             time.sleep(0.05)
 
 
-def _unescape(field: str) -> str:
-    """Decode the octal escapes in a field of ``mountinfo``."""
-    return field.encode().decode("unicode_escape").encode("latin-1").decode(errors="surrogateescape")
-
-
 def _mounts(folder: Path) -> list[str]:
     """Return the mount points below ``folder``, in mount order."""
-    points = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
-    decoded = map(_unescape, points)
-    return [point for point in decoded if point.startswith(f"{os.path.realpath(folder)}/")]
+    return [point for point in mount_points() if point.startswith(f"{os.path.realpath(folder)}/")]

@@ -9,7 +9,7 @@ from typing import Any
 from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError, json_text
 from minik8s.apimachinery.apply.shape import DEDUCED, KEYED, SET, shape_of
-from minik8s.apimachinery.errors import quote
+from minik8s.apimachinery.errors import go_type, quote
 from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.componentbase.preemption import checkpoint
 
@@ -78,7 +78,7 @@ def _scalar_mismatch(value: Any, kind: str) -> str:
     """Return the error message for a value that is not a scalar of this kind, or ""."""
     if kind in ("integer", "number"):
         fits = isinstance(value, int | float) and not isinstance(value, bool)
-        return "" if fits else f"expected numeric (int or float), got {_go_type(value)}"
+        return "" if fits else f"expected numeric (int or float), got {go_type(value)}"
     if kind in ("string", "bytes"):
         if isinstance(value, str):
             return ""
@@ -116,14 +116,6 @@ def _list_errors(value: list[Any], schema: Schema, path: _Path, duplicates: bool
             seen.add(step)
         if schema.element is not None:
             yield from _errors(item, schema.element, (path, location), duplicates)
-
-
-def _go_type(value: Any) -> str:
-    if isinstance(value, bool):
-        return "bool"
-    if isinstance(value, dict):
-        return "map[string]interface {}"
-    return "[]interface {}" if isinstance(value, list) else "string"
 
 
 def go_value(value: Any) -> str:

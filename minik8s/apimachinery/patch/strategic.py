@@ -11,6 +11,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.apimachinery.errors import go_type
 from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.definitions import Field, Schema
 from minik8s.componentbase.preemption import checkpoint
@@ -249,7 +250,7 @@ def _merge_elements(
 
 def _key_of(element: Json, key: str) -> Json:
     if not isinstance(element, dict):
-        raise PatchError(f"expected a map[string]interface {{}}, but received a {_go_type(element)}")
+        raise PatchError(f"expected a map[string]interface {{}}, but received a {go_type(element)}")
     if key not in element:
         raise PatchError(f"map: {go_map(element)} does not contain declared merge key: {key}")
     return element[key]
@@ -277,7 +278,7 @@ def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], sche
         change = patch.pop(name, None)
         for value in (order, live, change):
             if value is not None and not isinstance(value, list):
-                raise PatchError(f"expected a []interface {{}}, but received a {_go_type(value)}")
+                raise PatchError(f"expected a []interface {{}}, but received a {go_type(value)}")
         if order is None:
             raise PatchError(_BAD_ORDER)
         field = field_of(schema, name)
@@ -351,11 +352,6 @@ def _positions(order: list[Json], key: str) -> dict[str, int]:
 
 
 # --- Go formatting for error messages -------------------------------------------------------------------------------
-
-
-def _go_type(value: Json) -> str:
-    names: dict[type, str] = {str: "string", bool: "bool", int: "int64", float: "float64", list: "[]interface {}"}
-    return names.get(type(value), "map[string]interface {}" if isinstance(value, dict) else "<nil>")
 
 
 def go_map(value: Any) -> str:
