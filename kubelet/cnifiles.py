@@ -15,8 +15,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.layout import PUBLIC_ROOT
+from minik8s.componentbase.linux import syscalls
 
 CONFIGURATIONS = "/etc/cni/net.d"
 PROGRAMS = "/opt/cni/bin"
@@ -36,7 +35,7 @@ _NODE_NETWORKS = "/run/netns/mk8s*"
 
 def shares_machine(root_dir: Path) -> bool:
     """Return whether this process is on a node of a local cluster that has no file system of its own."""
-    if _is_same(root_dir, PUBLIC_ROOT):
+    if _is_same(root_dir, "/var/lib/kubelet"):
         return False
     return any(_is_same("/proc/self/ns/net", pin) for pin in glob.glob(_NODE_NETWORKS))
 
@@ -99,7 +98,7 @@ def enter(directory: Path, mounts: Mapping[str, str], shared: Path | None = None
             return tree
 
         shared_trees = {os.path.realpath(shared): clone(shared)} if shared else {}
-        syscalls.mount("", "/", flags=syscalls.MS_REC | syscalls.MS_SLAVE)
+        syscalls.make_rslave("/")
         trees = {parent: clone(_below(directory, parent)) for parent in _PARENTS if os.path.isdir(parent)}
         trees[_MACHINE] = clone("/")
         trees |= {target: clone(source) for target, source in sorted(mounts.items()) if os.path.exists(source)}

@@ -50,8 +50,8 @@ class NodeFiles(HostPaths):
             return Path(path)
         if mount is not None:
             return super().find(name)
-        if self._cni_files and (node_path := cnifiles.find(self._cni_files, path)):
-            return node_path
+        if self._cni_files and (plugin_path := cnifiles.find(self._cni_files, path)):
+            return plugin_path
         if not os.path.lexists(path) and os.path.lexists(node_path := self._own_path(path)):
             return node_path
         state = cnifiles.find(self._cni_files, path, any_state=True) if self._cni_files and self._runs_plugins else None

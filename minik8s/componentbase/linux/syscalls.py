@@ -16,6 +16,17 @@ F_SEAL_SEAL = 1
 F_SEAL_SHRINK = 2
 F_SEAL_GROW = 4
 F_SEAL_WRITE = 8
+CLONE_NEWNS = 0x20000
+CLONE_NEWNET = 0x40000000
+_OPEN_TREE = 428
+_MOVE_MOUNT = 429
+_AT_FDCWD = -100
+_AT_RECURSIVE = 0x8000
+_OPEN_TREE_CLONE = 1
+_MOVE_MOUNT_F_EMPTY_PATH = 4
+_MOVE_MOUNT_T_SYMLINKS = 0x10
+_MS_REC = 1 << 14
+_MS_SLAVE = 1 << 19
 _MNT_DETACH = 2
 
 # Calls added since Linux 5.1 have the same number on every architecture that we run on.
@@ -73,6 +84,22 @@ def setns(descriptor: int, kind: int = 0) -> None:
 def unshare(flags: int) -> None:
     """Give this thread new namespaces, or its own copy of what else the ``CLONE_*`` flags name."""
     _call("unshare", flags)
+
+
+def make_rslave(path: str) -> None:
+    """Keep new mounts at and below ``path`` from reaching other mount namespaces."""
+    _call("mount", 0, os.fsencode(path), 0, _MS_REC | _MS_SLAVE, 0)
+
+
+def open_tree(path: str) -> int:
+    """Clone the mounts at and below ``path``, and return a descriptor for :func:`move_mount`."""
+    return _call("syscall", _OPEN_TREE, _AT_FDCWD, os.fsencode(path), _OPEN_TREE_CLONE | _AT_RECURSIVE | os.O_CLOEXEC)
+
+
+def move_mount(tree: int, target: str) -> None:
+    """Attach the mounts of :func:`open_tree` at ``target``, following symlinks."""
+    flags = _MOVE_MOUNT_F_EMPTY_PATH | _MOVE_MOUNT_T_SYMLINKS
+    _call("syscall", _MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), flags)
 
 
 def unmount_lazily(path: str) -> None:
