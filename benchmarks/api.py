@@ -3,19 +3,22 @@
     micromamba create -p /tmp/k8s -c conda-forge kubernetes-server go
     export PATH=/tmp/k8s/bin:$PATH
     python -m benchmarks.api [--store etcd_raft etcd] [--seconds 2] [--runs 5] [--only REGEX] [--json]
+        [--http1] [--baseline CHECKOUT]
 
 The first rows go through client-go with its defaults (``clientgo/``), which is what users see: it decodes every
-response. It is built at start, which needs Go and its module proxy, unless ``--client`` names the binary.
+response. It is built at start, which needs Go and its module proxy, unless ``--client`` names the binary. With
+``--http1``, each side also takes a turn with the client held to HTTP/1.1.
 
 The other rows show the servers alone. Their load generator is ``load.c`` (compiled at start; needs gcc and OpenSSL's
 headers), which sends JSON over TLS and HTTP/1.1, and decodes nothing.
 
-Each side holds 6,100 pods of 3 KB. The sides take turns within each row, and a ratio is the median of the turns'
-ratios. ``us`` is the CPU time of API server + store per operation (per event for watches), which other load on the
-machine changes less than the rates.
+Each side holds 5,000 pods of mixed workloads (``podmix``), and 1,100 copies of a pod of 3 KB. The sides take turns
+within each row, and a ratio is the median of the turns' ratios to the real server. ``us`` is the CPU time of API
+server + store per operation (per event for watches), which other load on the machine changes less than the rates.
 """
 
 import argparse
+import copy
 import json
 import os
 import re
@@ -28,16 +31,21 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from operator import methodcaller
 from pathlib import Path
 from typing import Any
 
+from benchmarks import podmix
+from benchmarks.apiservers import BaselineApiServer, KubeApiServer
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 
 Figures = dict[str, float]
 
 PODS = {"l100": 100, "l1000": 1000, "l5000": 5000}
+#: The namespace whose pods come from ``podmix``.
+_MIXED = "l5000"
 _WATCH_ATTEMPTS = 5
 NAMESPACES = (*PODS, "bench", "watched")
 CONFIG_MAP = '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s"},"data":{"k":"v{i}"}}'
@@ -91,22 +99,6 @@ _WIDGETS = {
 }
 
 
-class KubeApiServer(ApiServer):
-    """A real kube-apiserver with the same certificates and tokens as ours."""
-
-    start_seconds = 120.0
-
-    def command(self) -> list[str | Path]:
-        # It reads a public key from an EC private key only in the traditional format, which ours is not in.
-        key = self.pki.signing_key()
-        subprocess.run(["openssl", "ec", "-in", key, "-out", key], check=True, capture_output=True)
-        required = (
-            "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
-            "--endpoint-reconciler-type=none", "--advertise-address=127.0.0.1",
-        )  # fmt: skip
-        return ["kube-apiserver", *super().command()[3:], *required]
-
-
 class WatchClosed(Exception):
     """The server ended a watch during a run, as kube-apiserver does with a watcher that falls behind."""
 
@@ -119,17 +111,30 @@ class Bench:
         self._server = server
         self._seconds = seconds
         self._client = client
+        self._client_environment = dict(os.environ)
+
+    def over_http1(self) -> "Bench":
+        """Return a bench of the same server whose client-go does not offer HTTP/2."""
+        other = copy.copy(self)
+        other._client_environment = {**os.environ, "DISABLE_HTTP2": "1"}
+        return other
+
+    def first_sync(self) -> Figures:
+        """Sync an informer before any pod has been encoded. Ours keeps its encodings, so it is restarted first."""
+        if not isinstance(self._server, KubeApiServer):
+            self._server.stop()
+            self._server.start()
+        return self.client_go("informer", _MIXED, once=True)
 
     def client_go(self, workload: str, namespace: str, in_flight: int = 1, *, once: bool = False) -> Figures:
         """Run a workload of ``clientgo``. With ``once``, measure one operation without a warm-up."""
-        pod_file = self._server.folder / "pod.json"
-        pod_file.write_text(pod(""))
         command = [
             self._client, "-kubeconfig", self._server.kubeconfig, "-namespace", namespace, "-in-flight", in_flight,
-            "-seconds", 0 if once else self._seconds, "-pod", pod_file,
+            "-seconds", 0 if once else self._seconds, "-pod", self._server.folder / "pod.json",
             "-pids", f"{pid_of(self._server)},{pid_of(self._server.store)}", workload,
         ]  # fmt: skip
-        finished = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
+        environment = self._client_environment
+        finished = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False, env=environment)
         if finished.returncode:
             raise SystemExit(f"clientgo {workload}: {finished.stderr}")
         figures: dict[str, Any] = json.loads(finished.stdout)
@@ -254,8 +259,8 @@ _LISTS = {
     "LIST, first page of 500": ("l5000", "?limit=500"),
 }
 _CLIENT_GO = "client-go: "
-#: Ours encodes an object as protobuf when it is first asked for, so this row cannot be repeated.
-_FIRST_SYNC = _CLIENT_GO + "first sync of 5,000 pods"
+#: This row takes minutes of waiting and no CPU time, so it runs once, beside the others.
+_DEAD_CONNECTION = _CLIENT_GO + "notice a dead connection"
 _CLIENT_REQUESTS = {
     "get pod": ("get", "l100"),
     "create pod": ("create", "bench"),
@@ -265,10 +270,12 @@ _CLIENT_REQUESTS = {
 }
 #: Row name -> a function that runs the workload once.
 WORKLOADS: dict[str, Callable[[Bench], Figures]] = {
-    _FIRST_SYNC: methodcaller("client_go", "informer", "l5000", once=True),
+    _CLIENT_GO + "first sync of 5,000 pods": methodcaller("first_sync"),
+    _DEAD_CONNECTION: methodcaller("client_go", "dead-connection", "l100", once=True),  # after the restarts
     _CLIENT_GO + "informer syncs 5,000 pods": methodcaller("client_go", "informer", "l5000"),
     _CLIENT_GO + "list 1,000 pods": methodcaller("client_go", "list", "l1000"),
     _CLIENT_GO + "start 50 informers": methodcaller("client_go", "operator", "l100"),
+    _CLIENT_GO + "an update to 50 watches": methodcaller("client_go", "watch", "l1000"),
     **{
         f"{_CLIENT_GO}{name}, {n} in flight": methodcaller("client_go", *request, n)
         for name, request in _CLIENT_REQUESTS.items()
@@ -310,26 +317,37 @@ def measure_footprint(bench: Bench, server: ApiServer) -> Iterator[tuple[str, fl
 
 
 def start_side(stack: ExitStack, side: str, load: Path, flags: argparse.Namespace) -> tuple[Bench, ApiServer]:
-    """Start and fill one side: ``real``, or our API server on the named store. ``stack`` stops it."""
+    """Start one side: ``real``, ``baseline``, or our API server on the named store. ``stack`` stops it."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="api-bench-")))
-    store = Store(folder / "store", "etcd" if side == "real" else side)
-    common = ("--disable-admission-plugins=ServiceAccount", "--authorization-mode=Node,RBAC")
-    server_class = KubeApiServer if side == "real" else ApiServer
-    own_flags = () if side == "real" else flags.flag
-    server = server_class(folder, store, Pki(folder / "pki"), *common, *own_flags)
+    store = Store(folder / "store", {"real": "etcd", "baseline": "etcd_raft"}.get(side, side))
+    common = (folder, store, Pki(folder / "pki"), "--authorization-mode=Node,RBAC")
+    server: ApiServer
+    if side == "real":
+        server = KubeApiServer(*common)
+    elif side == "baseline":
+        server = BaselineApiServer(flags.baseline, *common)
+    else:
+        server = ApiServer(*common, *flags.flag)
     for process in (store, server):
         stack.callback(process.stop)
         process.start()
-    progress(flags, f"filling {side}")
-    bench = Bench(load, server, flags.seconds, flags.client)
-    if flags.client:  # before the pods, because kube-apiserver delays a new kind's first creates
-        bench.fill("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json.dumps(_WIDGETS), 1)
+    (folder / "pod.json").write_text(pod(""))
+    return Bench(load, server, flags.seconds, flags.client), server
+
+
+def fill_side(bench: Bench, server: ApiServer) -> None:
+    # Before the pods, because kube-apiserver delays a new kind's first creates.
+    bench.fill("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json.dumps(_WIDGETS), 1)
     for name in NAMESPACES:
         bench.fill("/api/v1/namespaces", json.dumps({"metadata": {"name": name}}), 1)
+        account = {"metadata": {"name": "default"}, "automountServiceAccountToken": name == _MIXED}
+        bench.fill(f"/api/v1/namespaces/{name}/serviceaccounts", json.dumps(account), 1)
     for name, count in PODS.items():
-        bench.fill(_PODS % (name, ""), pod("pod-{i}"), count)
+        if name == _MIXED:
+            podmix.fill(server.kubeconfig, name, count)
+        else:
+            bench.fill(_PODS % (name, ""), pod("pod-{i}"), count)
     bench.fill(_MAPS, CONFIG_MAP % "m{i}", 32)
-    return bench, server
 
 
 def compare(benches: dict[str, Bench], workload: Callable[[Bench], Figures], runs: int) -> dict[str, Figures]:
@@ -343,7 +361,9 @@ def compare(benches: dict[str, Bench], workload: Callable[[Bench], Figures], run
 
 
 def format_cell(side: str, figures: Figures) -> str:
-    ratio = f" x{figures['ratio']:5.2f}" if "ratio" in figures and side != "real" else ""
+    if "seconds" in figures:
+        return f"{side:20}{figures['seconds']:7.1f} s"
+    ratio = f" x{figures['ratio']:5.2f}" if "ratio" in figures else ""
     if figures.get("repeated"):
         closed = f" (closed a watch in {figures['repeated']:.0f} runs, which were repeated)"
     else:
@@ -351,7 +371,7 @@ def format_cell(side: str, figures: Figures) -> str:
     cpu = f"{figures['server_us']:.0f} + {figures['store_us']:.0f}"
     if "client_us" in figures:
         cpu += f" (client {figures['client_us']:.0f})"
-    return f"{side} {figures['rate']:7.1f}/s{ratio}, p50 {figures['p50']:6.2f} ms, {cpu:>12} us{closed}"
+    return f"{side:20}{figures['rate']:7.1f}/s{ratio}, p50 {figures['p50']:6.2f} ms, {cpu:>12} us{closed}"
 
 
 def progress(flags: argparse.Namespace, text: str) -> None:
@@ -380,6 +400,8 @@ def parse_flags() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="benchmarks.api", description=__doc__.partition("\n")[0])
     parser.add_argument("--store", nargs="*", choices=("etcd_raft", "etcd"), default=["etcd_raft"], help="our server's")
     parser.add_argument("--alone", action="store_true", help="do not run the real kube-apiserver")
+    parser.add_argument("--baseline", type=Path, help="another installed checkout, whose API server is one more side")
+    parser.add_argument("--http1", action="store_true", help="run the client-go rows over HTTP/1.1 too")
     parser.add_argument("--seconds", type=float, default=2.0, help="how long one run of a workload takes")
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--only", default="", help="a regular expression for the start of the rows' names")
@@ -388,6 +410,8 @@ def parse_flags() -> argparse.Namespace:
     parser.add_argument("--no-client", action="store_true", help="leave out the rows that go through client-go")
     parser.add_argument("--json", action="store_true")
     flags = parser.parse_args()
+    if flags.baseline and not (flags.baseline / ".venv").is_dir():
+        parser.error(f"--baseline: {flags.baseline} has no .venv; run ./mk8s version there first")
     if must_build_client(flags) and not shutil.which("go"):
         parser.error("the client-go rows need go on the PATH (conda-forge: go), or --client; or pass --no-client")
     if not flags.alone and not (shutil.which("kube-apiserver") and shutil.which("etcd")):
@@ -409,9 +433,29 @@ def must_build_client(flags: argparse.Namespace) -> bool:
     return flags.client is None and any(name.startswith(_CLIENT_GO) for name in selected_workloads(flags))
 
 
+def measure_rows(benches: dict[str, Bench], flags: argparse.Namespace) -> Iterator[tuple[str, dict[str, Figures]]]:
+    """Run the selected workloads, and yield each row's name and its figures by side."""
+    client_benches = dict(benches)
+    if flags.http1:
+        client_benches |= {f"{side}, HTTP/1.1": bench.over_http1() for side, bench in benches.items()}
+        client_benches.pop("baseline, HTTP/1.1", None)
+    waiting = {}
+    with ThreadPoolExecutor(len(client_benches)) as threads:
+        for name, workload in selected_workloads(flags).items():
+            if name == _DEAD_CONNECTION:
+                waiting = {side: threads.submit(workload, bench) for side, bench in client_benches.items()}
+                continue
+            try:
+                yield name, compare(client_benches if name.startswith(_CLIENT_GO) else benches, workload, flags.runs)
+            except WatchClosed as error:
+                print(f"{name:40}not measured: {error}", file=sys.stderr)
+        if waiting:
+            yield _DEAD_CONNECTION, {side: {"seconds": run.result()["p50"] / 1000} for side, run in waiting.items()}
+
+
 def main() -> int:
     flags = parse_flags()
-    sides = [*flags.store, *([] if flags.alone else ["real"])]
+    sides = [*flags.store, *(["baseline"] if flags.baseline else []), *([] if flags.alone else ["real"])]
     results: dict[str, dict[str, Figures]] = {side: {} for side in sides}
     with ExitStack() as stack:
         programs = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="api-load-")))
@@ -419,16 +463,14 @@ def main() -> int:
         if must_build_client(flags):
             flags.client = build_client(programs)
         running = {side: start_side(stack, side, load, flags) for side in sides}
-        benches = {side: bench for side, (bench, _) in running.items()}
-        for name, workload in selected_workloads(flags).items():
-            try:
-                row = compare(benches, workload, 1 if name == _FIRST_SYNC else flags.runs)
-            except WatchClosed as error:
-                print(f"{name:40}not measured: {error}", file=sys.stderr)
-                continue
-            progress(flags, f"{name:40}" + " | ".join(format_cell(side, figures) for side, figures in row.items()))
+        progress(flags, f"filling {', '.join(sides)}")
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(lambda side: fill_side(*side), running.values()))
+        for name, row in measure_rows({side: bench for side, (bench, _) in running.items()}, flags):
+            progress(flags, name)
             for side, figures in row.items():
-                results[side][name] = figures
+                progress(flags, f"    {format_cell(side, figures)}")
+                results.setdefault(side, {})[name] = figures
         for side in () if flags.only else flags.store:
             for name, value, unit in measure_footprint(*running[side]):
                 results[side][name] = {"value": value}

@@ -129,7 +129,10 @@ def _container(rng: random.Random, app: str, name: str, *, serves: bool) -> Obje
             {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
             *({"name": f"{word.upper()}_URL", "value": f"http://{word}-{rng.randrange(900)}"} for word in variables),
         ],
-        "resources": {"requests": {"cpu": f"{50 * rng.randint(1, 19)}m", "memory": memory}, "limits": {"memory": memory}},
+        "resources": {
+            "requests": {"cpu": f"{50 * rng.randint(1, 19)}m", "memory": memory},
+            "limits": {"memory": memory},
+        },
     }
     if serves:
         container["ports"] = [{"name": name, "containerPort": port}]

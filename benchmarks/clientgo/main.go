@@ -22,6 +22,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -29,6 +30,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/kubernetes"
@@ -47,7 +49,7 @@ var (
 )
 
 const (
-	workloads       = "informer, operator, list, get, create, update, create-custom and apply-custom"
+	workloads       = "informer, operator, list, get, create, update, create-custom, apply-custom, watch and dead-connection"
 	warmUp          = 200 * time.Millisecond
 	operatorWatches = 50
 	ticksPerSecond  = 100 // USER_HZ
@@ -59,6 +61,8 @@ var (
 	runID       = strconv.FormatInt(time.Now().UnixNano(), 36)
 	sequence    atomic.Int64
 	connections atomic.Int64
+	lastDialed  atomic.Pointer[net.TCPConn]
+	dialer      = net.Dialer{Timeout: 30 * time.Second, KeepAlive: 30 * time.Second} // client-go's own
 )
 
 // An operation is one unit of a workload, which one worker repeats.
@@ -81,7 +85,11 @@ func newConfig() *rest.Config {
 	config.QPS = -1
 	config.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		connections.Add(1)
-		return new(net.Dialer).DialContext(ctx, network, address)
+		connection, err := dialer.DialContext(ctx, network, address)
+		if err == nil {
+			lastDialed.Store(connection.(*net.TCPConn))
+		}
+		return connection, err
 	}
 	return config
 }
@@ -124,6 +132,41 @@ func syncInformers(client kubernetes.Interface, newInformer informerConstructor,
 		}
 	}
 	return nil
+}
+
+// watchConfigMaps starts a watch that begins with the next change.
+func watchConfigMaps(client kubernetes.Interface) <-chan watch.Event {
+	configMaps := client.CoreV1().ConfigMaps(*namespace)
+	revision := must(configMaps.List(ctx, metav1.ListOptions{})).ResourceVersion
+	return must(configMaps.Watch(ctx, metav1.ListOptions{ResourceVersion: revision})).ResultChan()
+}
+
+// newDelivery returns an operation that updates a ConfigMap, and waits for the event on each of many watches.
+func newDelivery(client kubernetes.Interface) operation {
+	configMaps := client.CoreV1().ConfigMaps(*namespace)
+	configMap := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: uniqueName()}}
+	must(configMaps.Create(ctx, configMap, metav1.CreateOptions{}))
+	var watches []<-chan watch.Event
+	for range operatorWatches {
+		watches = append(watches, watchConfigMaps(client))
+	}
+	return func() error {
+		configMap.Data = map[string]string{"revision": uniqueName()}
+		must(configMaps.Update(ctx, configMap, metav1.UpdateOptions{}))
+		for _, events := range watches {
+			if event := <-events; event.Type != watch.Modified {
+				return fmt.Errorf("a watch ended or failed: %v", event)
+			}
+		}
+		return nil
+	}
+}
+
+// dropPackets makes the kernel discard all that arrives for a connection, as if the server had lost its power.
+func dropPackets(connection *net.TCPConn) (err error) {
+	acceptNothing := []syscall.SockFilter{{Code: syscall.BPF_RET | syscall.BPF_K}}
+	attach := func(fd uintptr) { err = syscall.AttachLsf(int(fd), acceptNothing) }
+	return errors.Join(must(connection.SyscallConn()).Control(attach), err)
 }
 
 // newOperation prepares one worker of a workload.
@@ -176,6 +219,18 @@ func newOperation(workload string, client kubernetes.Interface, custom dynamic.R
 		return func() error {
 			_, err := custom.Apply(ctx, name, newWidget(name), metav1.ApplyOptions{FieldManager: "benchmark"})
 			return err
+		}
+	case "watch":
+		return newDelivery(client)
+	case "dead-connection":
+		events := watchConfigMaps(client)
+		return func() error {
+			if err := dropPackets(lastDialed.Load()); err != nil {
+				return err
+			}
+			for range events { // until client-go gives up
+			}
+			return nil
 		}
 	}
 	log.Fatalf("unknown workload %q; there are %s", workload, workloads)
