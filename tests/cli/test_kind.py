@@ -200,6 +200,19 @@ def test_a_workflow_from_the_action_to_delete(monkeypatch):
         assert run(kind, "get", "clusters") == "chart-testing\n"
         assert run(kind, "get", "nodes") == "chart-testing-control-plane\n"
         assert run("kubectl", "--cache-dir=cache", "get", "nodes", "-oname") == "node/chart-testing-control-plane\n"
+        pods = json.loads(run(*commands.MK8S, "get", "pods", "--all-namespaces", "--output=json"))["items"]
+        names = " ".join(pod["metadata"]["name"] for pod in pods)
+        assert "coredns-" in names
+        assert "local-path-provisioner-" in names
+        run(
+            *commands.MK8S,
+            "wait",
+            "--for=condition=Available",
+            "--all-namespaces",
+            "--all",
+            "deployments",
+            "--timeout=3m",
+        )
         run("kubectl", "config", "set-context", "kind-chart-testing", "--namespace=shop")  # rewrites the file
         assert yaml.safe_load(run(kind, "get", "kubeconfig"))["current-context"] == "kind-chart-testing"
         write_image("shop.tar")

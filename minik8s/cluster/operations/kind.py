@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import hashlib
+import os
 import re
 from pathlib import Path
 
@@ -20,6 +21,7 @@ _NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9]
 #: ``system:node:NAME-control-plane2`` has to fit the 64 characters of a common name in a certificate.
 _MAX_NAME = 37
 _IMAGE = re.compile(r"[^@]+:(?P<version>v?1\.\d+\.\d+[^@/]*)(@.*)?")
+_SYSTEM_PODS = "MK8S_KIND_PODS"
 _REMOVED = "the cluster has since been removed with its logs; --retain keeps them"
 
 
@@ -80,6 +82,7 @@ class KindCluster(ClusterConfigFile):
         if registry:
             self._config.registries.append(registry)
         options.kubernetes_version = self._version
+        options.system_pods = _system_pods()
         self.up(options, progress)
 
     def _up_with_compose(self, options: UpOptions, progress: Progress) -> None:
@@ -100,6 +103,13 @@ class KindCluster(ClusterConfigFile):
         registrations = settings.from_config(self._config, self.name, self._folder)["nodes"].values()
         asyncio.run(nodes.sync_labels_and_taints(result.home, dict(zip(names, registrations, strict=True))))
         progress.note(f"under Compose the nodes are named {', '.join(names)}")
+
+
+def _system_pods() -> str:
+    choice = os.environ.get(_SYSTEM_PODS) or "all"
+    if choice not in ("all", "addons", "none"):
+        raise ClusterError(f"{_SYSTEM_PODS}={choice}: use all, addons or none")
+    return choice
 
 
 def _home(name: str) -> Home:

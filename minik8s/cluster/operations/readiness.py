@@ -3,7 +3,7 @@
 import asyncio
 import os
 import time
-from collections.abc import Container
+from collections.abc import Awaitable, Callable, Container
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.hollow import LABEL
@@ -12,6 +12,7 @@ from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations._startwatch import StartWatch
 from minik8s.cluster.operations._storewatch import StoreWatch
+from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
@@ -90,16 +91,18 @@ async def _await_stages(
     progress: Progress,
     excused: Container[str],
 ) -> None:
+    has_upstream_api = any(selection.program_of(spec, name) for name in spec.api_names)
     async with progress.spinning("waiting for the API server"):
+        if has_upstream_api:
+            from minik8s.cluster.providers import _switching as switching
+
+            additions = await switching.additions(spec)  # this takes a second, and the server takes several
         await _api_ready(client)
     deadline.extend()
     progress.done(f"the API server answers at {client.config.server}")
-    has_upstream_api = any(process.program for process in plan_.processes if process.name in spec.api_names)
     if has_upstream_api:
-        from minik8s.cluster.providers import _switching as switching
-
-        await switching.create_additions(spec, client)
-    await provider_for(home, spec).install_addons(client, progress)
+        await _until_answered(lambda: switching.create_additions(additions, client))
+    await _until_answered(lambda: provider_for(home, spec).install_addons(client, progress))
     async with progress.spinning("waiting for the nodes"):
         nodes = await _nodes_ready(spec, client, began, alive, deadline)
     if spec.bridged:
@@ -130,6 +133,17 @@ def _report_nodes(spec: Spec, nodes: list[dict[str, Any]], progress: Progress) -
 def _poll_interval(began: float, shortest: float) -> float:
     """Return a poll interval that grows with the elapsed time, because polls take CPU from a slow start-up."""
     return min(max(shortest, (time.monotonic() - began) / 50), 5.0)
+
+
+async def _until_answered(step: Callable[[], Awaitable[None]]) -> None:
+    """Repeat an idempotent step while its requests get no answer: a server that has just started may stall."""
+    from minik8s.kubeclient import TransportError
+
+    while True:
+        try:
+            return await step()
+        except TransportError:
+            await asyncio.sleep(0.5)
 
 
 async def _api_ready(client: "Client") -> None:

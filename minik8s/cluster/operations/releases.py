@@ -61,8 +61,6 @@ def _select_control_plane(options: UpOptions, progress: Progress) -> None:
         raise ClusterError(f"kubernetes_version={version!r}: write a string, since the number 1.30 is 1.3")
     if not system.LINUX:
         raise ClusterError(f"Kubernetes {version}: upstream releases its control plane for Linux only; name no version")
-    if options.layout:
-        raise ClusterError("--layout kubeadm does not go with --kubernetes-version")
     minor = re.match(r"v?1\.(\d+)", version, re.ASCII)
     if minor and int(minor[1]) < _OLDEST_MINOR:
         raise ClusterError(f"Kubernetes {version} is too old for minik8s's nodes: name 1.{_OLDEST_MINOR} or later")

@@ -147,6 +147,10 @@ def _remove_predecessor(home: Home, progress: Progress) -> None:
 def _up(options: UpOptions, home: Home, stored: Spec | None, progress: Progress, netns_error: str) -> Result:
     _relocation.claim(home, stored, progress)
     spec = desired_spec(home.name, options, stored, netns_error)
+    if stored is None and options.system_pods != "none":
+        from minik8s.cluster.operations import _kindlayout
+
+        spec = _kindlayout.choose(spec, home, progress, may_use_layout=options.system_pods == "all")
     return _run(registry.provider_for(home, spec), Startup(options, home, progress, spec, stored, netns_error))
 
 

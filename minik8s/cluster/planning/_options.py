@@ -16,6 +16,7 @@ class UpOptions:
     - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
     - ``kubernetes_version`` adds the control plane of that upstream release to ``upstream``.
     - ``layout`` is ``kubeadm`` for nodes with their own files and a control plane in static pods.
+    - ``system_pods`` says which of kind's system pods a new cluster gets if it can: ``all``, ``addons`` or ``none``.
     - ``provider`` is ``supervisor`` or ``compose``.
     - ``timeout`` is in seconds; None waits as long as there is progress.
     """
@@ -37,3 +38,4 @@ class UpOptions:
     subnet: str | None = None
     provider: str | None = None
     kubernetes_version: str | None = None
+    system_pods: str = "none"

@@ -57,6 +57,10 @@ def _core_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster.planning._upstream import plan as upstream
 
         upstream.apply(cluster_plan, spec, home)
+    if "addon-pods" in spec.settings:
+        from minik8s.cluster.planning import addonpods
+
+        addonpods.apply(cluster_plan, spec)
     if spec.has_load_balancer:
         _add_load_balancer(cluster_plan, spec)
     if spec.bridged and not spec.rootless:

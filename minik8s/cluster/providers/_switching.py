@@ -9,6 +9,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning import addonpods
 from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.processes import control
@@ -78,8 +79,8 @@ def _remove_processes(home: Home, names: list[str]) -> None:
             )
 
 
-async def create_additions(spec: Spec, client: "Client") -> None:
-    """Create the objects that our API server adds to a new cluster, and kube-apiserver does not.
+async def create_additions(objects: "list[Object]", client: "Client") -> None:
+    """Create the objects of :func:`additions`.
 
     A cluster that has the last of them is not new, and keeps what it has: a deleted class stays deleted.
     """
@@ -88,7 +89,6 @@ async def create_additions(spec: Spec, client: "Client") -> None:
     def api(obj: "Object") -> ResourceClient:
         return client.resource(obj["apiVersion"], _PLURALS.get(obj["kind"], f"{obj['kind'].lower()}s"))
 
-    objects = await _additions(spec)
     last = objects[-1]
     if (await api(last).list(field_selector=f"metadata.name={last['metadata']['name']}"))["items"]:
         return
@@ -113,7 +113,8 @@ async def retire_node_routes(client: "Client") -> None:
             await bindings.delete(podnetworks.FORMER_BINDING)
 
 
-async def _additions(spec: Spec) -> "list[Object]":
+async def additions(spec: Spec) -> "list[Object]":
+    """Return the objects that our API server adds to a new cluster, and kube-apiserver does not."""
     command = (sys.executable, "-P", "-m", "minik8s.apiserver._additions", "standard", spec.dns_address)
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(*command, stdout=pipe, stderr=pipe, env=control.environment())
@@ -121,4 +122,6 @@ async def _additions(spec: Spec) -> "list[Object]":
     if process.returncode:
         raise ClusterError(f"cannot list the default objects: {errors.decode(errors='replace').strip()}")
     unwanted = {kind for addon, kind in _ADDON_KINDS.items() if not spec.has_addon(addon)}
+    if addonpods.has_dns(spec):  # the Service comes with the Deployment
+        unwanted.add("Service")
     return [obj for obj in orjson.loads(output) if obj["kind"] not in unwanted]

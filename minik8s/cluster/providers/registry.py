@@ -37,6 +37,10 @@ def provider_for(home: Home, spec: Spec) -> Provider:
         from minik8s.cluster.providers._kubeadm.provider import KubeadmProvider
 
         return KubeadmProvider(home, spec)
+    if "addon-pods" in spec.settings:
+        from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
+
+        return AddonPodsProvider(home, spec)
     return SupervisedProvider(home, spec)
 
 

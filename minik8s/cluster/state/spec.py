@@ -86,6 +86,7 @@ Settings = TypedDict(
         "nodes": dict[str, dict[str, Any]],  # node -> its labels and taints
         "fault-injection": bool,  # the API servers serve /debug/faults
         "flags": dict[str, list[str]],  # component, process, "upstream" or "upstream-COMPONENT" -> extra flags
+        "replaced-flags": list[str],  # the flags whose value in "flags" replaces the plan's, and does not add to it
         "published": list[list[Any]],  # [protocol, host address, host port, node, node port]
         "proxy": str,  # iptables or nftables
         "hosts": list[str],  # the API server's names and addresses for other hosts
@@ -105,6 +106,7 @@ Settings = TypedDict(
         "hollow": dict[str, str],  # the hollow kubelet's flags, by name; "nodes" is the total of all its processes
         "upstream": dict[str, str],  # component or process name -> the upstream binary that runs in its place
         "layout": str,  # kubeadm: nodes have their own files, and the store and the control plane run in pods
+        "addon-pods": bool,  # DNS and the volume provisioner run in pods; present only if true
         "kind": dict[str, str],  # mk8s kind created the cluster: its name there, and its directory then
         "compose": dict[str, str],  # Compose runs the cluster, with these variables
         "joined": JoinedSettings,  # present on a host that joined

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning._kubeadm import ordinary_plan
 from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
@@ -40,16 +41,21 @@ def preflight(spec: Spec, home: Home) -> None:
             raise ClusterError(_message(name, program, problem))
     # The ports of a new cluster have not been chosen yet.
     ports = defaultdict(int, spec.preferred_ports() | spec.ports)
-    processes = [process for process in full_plan(replace(spec, ports=ports), home).processes if process.program]
+    plan_of = ordinary_plan if "layout" in spec.settings else full_plan
+    processes = [process for process in plan_of(replace(spec, ports=ports), home).processes if process.program]
     names = {(selection.component_of(process.name), process.program): process.name for process in reversed(processes)}
     for (component, program), name in names.items():
-        is_verified = program.startswith(f"{selection.cache()}/") and program.endswith(selection.BINARIES[component])
-        if not is_verified and (problem := _identity_problem(component, program)):
+        if not _is_verified(component, program) and (problem := _identity_problem(component, program)):
             raise ClusterError(_message(name, program, problem))
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         for process, problem in zip(processes, pool.map(_flag_problem, processes), strict=True):
             if problem:
                 raise ClusterError(_message(process.name, process.program, problem))
+
+
+def _is_verified(component: str, program: str) -> bool:
+    """Return whether ``program`` was checked to be this component when it was downloaded."""
+    return program.startswith(f"{selection.cache()}/") and program.endswith(f"/{selection.BINARIES[component]}")
 
 
 def _message(name: str, program: str, problem: str) -> str:

@@ -1,14 +1,9 @@
 """Refuses what this layout cannot do, before ``up`` creates or changes anything."""
 
-import re
-
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning import _kubeadm as plan
 from minik8s.cluster.state.spec import Spec
-
-_IN_PODS = ("etcd", "apiserver", "scheduler", "controllers", "proxy")
-_NAMES_A_FILE = re.compile(r"--(.*-)?(file|config|path|dir)=/.*")
 
 
 def check(spec: Spec, stored: Spec | None, netns_error: str, *, is_running: bool) -> None:
@@ -26,6 +21,8 @@ def check(spec: Spec, stored: Spec | None, netns_error: str, *, is_running: bool
         return
     if plan.control_plane(spec) != plan.control_plane(stored):
         raise ClusterError(f"the control plane runs on {plan.control_plane(stored)}, and cannot move to another node")
+    if is_running and spec.settings.get("upstream") != stored.settings.get("upstream"):
+        raise ClusterError(f"the control plane's binaries cannot change while it runs: mk8s down --name {spec.name}")
     for node in stored.node_names if is_running else ():
         if _mounts(spec, node) != _mounts(stored, node):
             raise ClusterError(f"the extraMounts of {node} cannot change while it runs: mk8s down --name {spec.name}")
@@ -38,30 +35,18 @@ def advice(spec: Spec) -> str:
 
 
 def _check_features(spec: Spec) -> None:
-    settings = spec.settings
-    unsupported = {
-        "--nodes 0": not spec.node_names,
-        f"--runtime {spec.runtime}": spec.runtime != "native",
-        "more than one control-plane node or API server": spec.apiservers > 1,
-        "hollow nodes": "hollow" in settings,
-        "--upstream": "upstream" in settings,
-        "--listen": bool(settings.get("hosts")),
-        "networking.ipFamily: dual": spec.dual,
-    }
-    for feature, is_requested in unsupported.items():
-        if is_requested:
-            raise ClusterError(f"--layout kubeadm does not go with {feature}")
+    if features := plan.unsupported_features(spec):
+        raise ClusterError(f"--layout kubeadm does not go with {features[0]}")
 
 
 def _check_flags(spec: Spec) -> None:
-    for component, flags in spec.settings.get("flags", {}).items():
-        if component.startswith("proxy-"):
-            raise ClusterError("--layout kubeadm has one DaemonSet for all proxies: set flags.proxy, not a node's own")
-        if component in _IN_PODS and (flag := next(filter(_NAMES_A_FILE.fullmatch, flags), None)):
-            raise ClusterError(
-                f"flags.{component}: {flag} names a file of this machine, but with --layout kubeadm the component "
-                "runs in a pod: add the flag and a volume to its manifest instead"
-            )
+    if any(component.startswith("proxy-") for component in spec.settings.get("flags", {})):
+        raise ClusterError("--layout kubeadm has one DaemonSet for all proxies: set flags.proxy, not a node's own")
+    for component, flag in plan.file_flags(spec):
+        raise ClusterError(
+            f"flags.{component}: {flag} names a file of this machine, but with --layout kubeadm the component "
+            "runs in a pod: add the flag and a volume to its manifest instead"
+        )
 
 
 def _mounts(spec: Spec, node: str) -> list[str]:

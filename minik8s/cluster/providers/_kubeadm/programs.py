@@ -10,12 +10,14 @@ import shutil
 import site
 import sys
 import sysconfig
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import minik8s
 from minik8s.cluster.host import _filesystem as filesystem
 from minik8s.cluster.host._filesystem import Bind
+from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.state.spec import Spec
 
 DIRECTORY = "/opt/minik8s"
 _PYTHON = f"{DIRECTORY}/python"
@@ -27,22 +29,45 @@ _MODULES = {
     "kube-proxy": "minik8s.proxy",
     "kube-scheduler": "minik8s.scheduler",
     "kubelet": "minik8s.kubelet",
+    "local-path-provisioner": "minik8s.controllers",
     "mk8s": "minik8s.cli",
 }
+_AFTER_API = "minik8s.cluster.providers._kubeadm.afterapi"
 _TOOLS = ("crictl", "etcdctl", "etcdutl", "kubectl")
 
 
 @dataclass
 class Installation:
-    """What a node needs of this machine. ``interpreter`` is a path on the node, ``environment`` a line of shell."""
+    """What a node needs of this machine. ``interpreter`` is a path on the node, ``environment`` a line of shell.
+
+    ``upstream`` names the programs whose binaries are among the ``mounts``, and take the place of ours.
+    """
 
     mounts: list[Bind]
     interpreter: str
     environment: str
+    upstream: list[str] = field(default_factory=list)
+
+    def script(self, name: str, interpreter: str) -> str:
+        """Return the lines of shell that run one of our programs with the arguments ``"$@"``."""
+        return f'{self.environment}\nexec {interpreter} -P -S -m {_MODULES[name]} "$@"\n'
 
 
-def find() -> Installation:
-    """Locate the running interpreter, its packages, and the tools on ``PATH``."""
+def find(spec: Spec) -> Installation:
+    """Locate our own code, the tools on ``PATH``, and the cluster's upstream binaries."""
+    installation = find_own()
+    for name in _TOOLS:
+        if tool := shutil.which(name):
+            installation.mounts.append(Bind(os.path.realpath(tool), f"{DIRECTORY}/bin/{name}", readonly=True))
+    for process, binary in selection.programs(spec).items():
+        name = selection.BINARIES[selection.component_of(process)]
+        installation.mounts.append(Bind(os.path.realpath(binary), f"{DIRECTORY}/libexec/{name}", readonly=True))
+        installation.upstream.append(name)
+    return installation
+
+
+def find_own() -> Installation:
+    """Locate the running interpreter and its packages."""
     prefix = os.path.realpath(sys.base_prefix)
     interpreter = os.path.realpath(getattr(sys, "_base_executable", sys.executable))
     user_packages = [site.getusersitepackages()] if site.ENABLE_USER_SITE else []
@@ -57,9 +82,6 @@ def find() -> Installation:
     if os.path.isdir(data := os.path.realpath(f"{sys.prefix}/share/minik8s")):  # the descriptions that explain shows
         mounts.append(Bind(data, f"{DIRECTORY}/share", readonly=True))
         environment += f" MK8S_DESCRIPTIONS_DIR={DIRECTORY}/share"
-    for name in _TOOLS:
-        if tool := shutil.which(name):
-            mounts.append(Bind(os.path.realpath(tool), f"{DIRECTORY}/bin/{name}", readonly=True))
     return Installation(mounts, f"{_PYTHON}/{os.path.relpath(interpreter, prefix)}", environment)
 
 
@@ -84,11 +106,15 @@ def install(installation: Installation) -> None:
         os.makedirs(directory, exist_ok=True)
     for mount in installation.mounts:
         filesystem.bind(mount)
-    for name, module in _MODULES.items():
-        interpreter = Path(DIRECTORY, "libexec", name)  # ps and ss show this name
-        interpreter.symlink_to(installation.interpreter)
+    for name in _MODULES:
+        executable = Path(DIRECTORY, "libexec", name)  # ps and ss show this name
         script = Path(DIRECTORY, "bin", name)
-        script.write_text(f'#!/bin/sh\n{installation.environment}\nexec {interpreter} -P -S -m {module} "$@"\n')
+        if name in installation.upstream:
+            wait = "" if name == "kube-apiserver" else f"{installation.interpreter} -P -S -m {_AFTER_API} "
+            script.write_text(f'#!/bin/sh\n{installation.environment}\nexec {wait}{executable} "$@"\n')
+        else:
+            executable.symlink_to(installation.interpreter)
+            script.write_text(f"#!/bin/sh\n{installation.script(name, str(executable))}")
         script.chmod(0o755)
     for program in Path(DIRECTORY, "bin").iterdir():
         link = Path("/usr/local/bin", program.name)

@@ -11,26 +11,23 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import _filesystem as filesystem
 from minik8s.cluster.planning._kubeadm import control_plane
+from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.fullplan import NETNS
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile, _nsenter, _probe, _processtable, _rollout
 from minik8s.cluster.providers._kubeadm import checks, programs
-from minik8s.cluster.providers._supervised import SupervisedProvider
+from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
 from minik8s.cluster.providers.interface import DOWN, Foreground, Member, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
-
-if TYPE_CHECKING:
-    from minik8s.cluster.deadline import Deadline
-    from minik8s.kubeclient import Client
 
 #: Component -> the name of its static pod and of its program.
 _STATIC_PODS = {
@@ -46,7 +43,7 @@ class _Pod(NamedTuple):
     program: str
 
 
-class KubeadmProvider(SupervisedProvider):
+class KubeadmProvider(AddonPodsProvider):
     def preflight(self, startup: Startup) -> None:
         checks.check(self.spec, startup.stored, startup.netns_error, is_running=self.is_running())
         super().preflight(startup)
@@ -55,18 +52,6 @@ class KubeadmProvider(SupervisedProvider):
         from minik8s.cluster.providers._kubeadm import provisioning
 
         provisioning.provision(self.spec, self.home, startup.progress)
-
-    async def install_addons(self, client: "Client", progress: Progress) -> None:
-        from minik8s.cluster.providers._kubeadm import addons
-
-        await addons.install(self.spec, self.home, client, progress)
-
-    async def await_addons(
-        self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
-    ) -> None:
-        from minik8s.cluster.providers._kubeadm import addons
-
-        await addons.await_pods(self.spec, client, began, alive, deadline, progress)
 
     def distribute_credentials(self) -> None:
         from minik8s.cluster.providers._kubeadm import provisioning
@@ -134,13 +119,13 @@ class KubeadmProvider(SupervisedProvider):
         records = self._records()
 
         async def probe(name: str, pod: _Pod) -> Row:
-            address = f"{pod.node}:{urlsplit(_readyz(name)).port}"
+            address = f"{pod.node}:{urlsplit(self._readyz(name)).port}"
             log = self._pod_log(pod)
             restarts = int(log.stem) if log else 0
             if not (record := records.get(name)):
                 return replace(_processtable.down_row(name, address, {}), restarts=restarts)
             record.restarts = restarts
-            health = silent.get(name) or await asyncio.to_thread(_probe.health, record.pid, _readyz(name))
+            health = silent.get(name) or await asyncio.to_thread(_probe.health, record.pid, self._readyz(name))
             return _processtable.row(name, record, address, health)
 
         in_pods = await asyncio.gather(*(probe(name, pod) for name, pod in self._pods().items()))
@@ -166,32 +151,31 @@ class KubeadmProvider(SupervisedProvider):
             return super().foreground(component, debug_port)
         if component not in _STATIC_PODS:
             raise ClusterError(f"a DaemonSet runs {component}; to restart it from your source: mk8s kill {component}")
+        if selection.program_of(self.spec, component):
+            raise ClusterError(f"{component} is upstream's, and mk8s dev runs only minik8s's own components")
         if debug_port and self.spec.rootless:
             raise ClusterError("an editor cannot reach a rootless node: leave out --debug-port for pdb")
         address = f"{self.spec.node_address(pod.node)}:{debug_port}" if debug_port else ""
         return static_pod(self.home, pod.node, pod.program, self._records().get(component), address)
 
-    def upgrade(self, progress: Progress, timeout: float) -> None:
-        from minik8s.cluster.providers._kubeadm import addons
-
-        installation = programs.find()
+    def _upgrade_components(self, progress: Progress, timeout: float) -> None:
+        installation = programs.find(self.spec)
         sources = [mount.source for mount in installation.mounts]
         for node in self.spec.node_names:
             try:
                 filesystem.refurnish(self.spec.namespace(node), sources, partial(programs.install, installation))
             except OSError as error:
                 raise ClusterError(f"cannot install this version on {node} ({error}): use mk8s down and up") from None
-        super().upgrade(progress, timeout)
+        super()._upgrade_components(progress, timeout)
         for name in self._pods():
             previous = self.signal(name, signal.SIGTERM) if name in self._records() else 0
             probe = partial(asyncio.to_thread, self._health_of_successor, name, previous)
             asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
-            progress.done(f"{name} runs {BUILD}")
-        asyncio.run(addons.restart_dns(self.spec, self.kubeconfig))
+            progress.done(f"{name} runs {selection.program_of(self.spec, name) or BUILD}")
 
     def _health_of_successor(self, name: str, previous: int) -> str:
         record = self._records().get(name)
-        return _probe.health(record.pid, _readyz(name)) if record and record.pid != previous else "down"
+        return _probe.health(record.pid, self._readyz(name)) if record and record.pid != previous else "down"
 
     def _pod_log(self, pod: _Pod) -> Path | None:
         logs = self.home.node(pod.node).glob(f"logs/pods/kube-system_{pod.program}-*/{pod.program}/[0-9]*.log")
@@ -223,9 +207,10 @@ class KubeadmProvider(SupervisedProvider):
         directory = staticpods.store_directory(filesystem.directory_of(self.home, node))
         return {"etcd-0": Member(node, client_url, f"https://{address}:2380", directory)}
 
-
-def _readyz(component: str) -> str:
-    return STANDARD_READYZ[component.partition("-")[0]]
+    def _readyz(self, component: str) -> str:
+        url = STANDARD_READYZ[component.partition("-")[0]]
+        lacks_readyz = component in ("scheduler", "controllers") and selection.program_of(self.spec, component)
+        return url.replace("/readyz", "/healthz") if lacks_readyz else url
 
 
 def _node_programs() -> Iterator[tuple[int, str]]:

@@ -38,7 +38,7 @@ def provision(spec: Spec, home: Home, progress: Progress) -> None:
         directory = filesystem.directory_of(home, node)
         try:
             if not filesystem.is_mounted(namespace, directory):
-                _mount(namespace, home, node, _extra_mounts(flags[f"kubelet-{node}"]))
+                _mount(spec, home, node, _extra_mounts(flags[f"kubelet-{node}"]))
             written = _write_files(spec, home, node, flags, progress)
             if filesystem.inside(namespace, _allow_kubelet):
                 progress.done(f"started the kubelet of {node}, which was stopped")
@@ -68,7 +68,16 @@ def _extra_mounts(kubelet_flags: Flags) -> list[Bind]:
     return sorted(mounts, key=lambda mount: mount.target)
 
 
-def _mount(namespace: str, home: Home, node: str, extra_mounts: list[Bind]) -> None:
+def _registry_logins(extra_mounts: list[Bind]) -> list[Bind]:
+    """Return a mount of the user's Docker logins, which ``mk8s kind`` gives its nodes in every layout."""
+    directory = Path.home() / ".docker"
+    has_own = any(Path(mount.target).is_relative_to("/root") for mount in extra_mounts)
+    if has_own or not os.path.isfile(directory / "config.json"):
+        return []
+    return [Bind(os.path.realpath(directory), "/root/.docker", readonly=True)]
+
+
+def _mount(spec: Spec, home: Home, node: str, extra_mounts: list[Bind]) -> None:
     # The kubelet's directory and the image store keep their paths: the machine's tools and the volumes name them so.
     root_dir = os.path.realpath(home.node(node))
     images = os.path.join(os.path.dirname(root_dir), ".images")
@@ -78,7 +87,8 @@ def _mount(namespace: str, home: Home, node: str, extra_mounts: list[Bind]) -> N
     log.touch(0o600)
     shared = [Bind(os.path.realpath(path), path) for path in (root_dir, images)]
     log_mount = Bind(os.path.realpath(log), initscript.LOG)
-    installation = programs.find()
+    logins = _registry_logins(extra_mounts) if "kind" in spec.settings else []
+    installation = programs.find(spec)
 
     def furnish() -> None:
         os.makedirs("/etc/kubernetes/manifests", exist_ok=True)
@@ -89,10 +99,10 @@ def _mount(namespace: str, home: Home, node: str, extra_mounts: list[Bind]) -> N
         filesystem.alias(f"{root_dir}/logs", "/var/log")
         filesystem.bind(log_mount)
         filesystem.alias(root_dir, "/var/lib/kubelet", shared=True)
-        for mount in extra_mounts:
+        for mount in (*logins, *extra_mounts):
             filesystem.bind(mount)
 
-    filesystem.create(namespace, filesystem.directory_of(home, node), furnish)
+    filesystem.create(spec.namespace(node), filesystem.directory_of(home, node), furnish)
 
 
 def _write_files(spec: Spec, home: Home, node: str, flags: dict[str, Flags], progress: Progress) -> set[str]:

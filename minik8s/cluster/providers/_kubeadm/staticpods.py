@@ -6,6 +6,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import _kubeadm as plan
 from minik8s.cluster.planning._kubeadm import Flags
+from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.providers._kubeadm import programs
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -30,11 +31,14 @@ def manifests(spec: Spec, home: Home, flags: dict[str, Flags]) -> dict[str, Obje
     def on_node(process: str) -> Flags:
         return {name: value.replace(str(home.pki), PKI) for name, value in flags[process].items()}
 
+    upstream = selection.programs(spec)
+    all_keys = {"k8s-certs": (PKI, "DirectoryOrCreate")}
+    scheduler = on_node("scheduler")
     pods = [
-        _etcd(on_node("etcd-0"), node, address),
+        _etcd(on_node("etcd-0"), node, address, has_upstream_api="apiserver-0" in upstream),
         _api_server(on_node("apiserver-0"), address),
-        _elected("controller-manager", on_node("controllers"), node, "200m", {"k8s-certs": (PKI, "DirectoryOrCreate")}),
-        _elected("scheduler", on_node("scheduler"), node, "100m", _serving_files(on_node("scheduler"))),
+        _elected("controller-manager", on_node("controllers"), node, "200m", all_keys, "controllers" in upstream),
+        _elected("scheduler", scheduler, node, "100m", _serving_files(scheduler), "scheduler" in upstream),
     ]
     return {pod["metadata"]["name"]: pod for pod in pods}
 
@@ -55,9 +59,9 @@ def pod_spec(name: str, command: list[str], volumes: Volumes, **container: objec
     }
 
 
-def probes(endpoint: Object, *, live: str = "/livez") -> Object:
-    """Return a container's probes of the ``httpGet`` endpoint. It counts as started once ``/readyz`` succeeds."""
-    ready = endpoint | {"path": "/readyz"}
+def probes(endpoint: Object, *, live: str = "/livez", started: str = "/readyz") -> Object:
+    """Return a container's probes of the ``httpGet`` endpoint. It counts as started once ``started`` succeeds."""
+    ready = endpoint | {"path": started}
     return {
         "startupProbe": {"httpGet": ready, "periodSeconds": 1, "timeoutSeconds": 15, "failureThreshold": 240},
         "livenessProbe": {"httpGet": endpoint | {"path": live}, "timeoutSeconds": 15, "failureThreshold": 8},
@@ -87,7 +91,7 @@ def _data_host_path(pod: Object) -> str:
     return str(volume["hostPath"]["path"] / data_dir.relative_to(mount["mountPath"]))
 
 
-def _etcd(flags: Flags, node: str, address: str) -> Object:
+def _etcd(flags: Flags, node: str, address: str, *, has_upstream_api: bool) -> Object:
     peer_url = f"https://{address}:2380"
     flags = flags | {
         "name": node,
@@ -104,13 +108,15 @@ def _etcd(flags: Flags, node: str, address: str) -> Object:
     }
     volumes = {"etcd-certs": (f"{PKI}/etcd", "DirectoryOrCreate"), "etcd-data": (_ETCD_DATA, "DirectoryOrCreate")}
     container = probes({"host": "127.0.0.1", "port": 2381, "scheme": "HTTP"})
-    container["lifecycle"] = {"preStop": {"sleep": {"seconds": 1}}}  # an API server without its store stops slowly
+    # An API server without its store stops slowly. Upstream's accepts the action "sleep" only from 1.30 on.
+    pause = {"exec": {"command": ["sleep", "1"]}} if has_upstream_api else {"sleep": {"seconds": 1}}
+    container["lifecycle"] = {"preStop": pause}
     return _static_pod("etcd", flags, volumes, "100m", container)
 
 
 def _api_server(flags: Flags, address: str) -> Object:
     flags = flags | {"advertise-address": address}
-    del flags["cluster-dns"]  # the Service kube-dns comes with the Deployment
+    flags.pop("cluster-dns", None)  # the Service kube-dns comes with the Deployment
     endpoint = {"host": address, "port": plan.API_PORT, "scheme": "HTTPS"}
     container = probes(endpoint)
     if not boolean(flags.get("anonymous-auth", "true")):  # an HTTP probe would get 401
@@ -120,19 +126,25 @@ def _api_server(flags: Flags, address: str) -> Object:
     return _static_pod("kube-apiserver", flags, {"k8s-certs": (PKI, "DirectoryOrCreate")}, "250m", container)
 
 
-def _elected(component: str, flags: Flags, node: str, cpu: str, volumes: Volumes) -> Object:
-    """Return the pod of the scheduler or the controller manager. It has no standby, so it keeps its Lease."""
+def _elected(component: str, flags: Flags, node: str, cpu: str, volumes: Volumes, is_upstream: bool) -> Object:
+    """Return the pod of the scheduler or the controller manager. Ours has no standby, so it keeps its Lease."""
     kubeconfig = f"/etc/kubernetes/{component}.conf"
-    flags = {"leader-elect-sole-candidate": "true"} | flags | {"kubeconfig": kubeconfig}
-    container = probes({"host": "127.0.0.1", "port": int(flags["secure-port"]), "scheme": "HTTPS"}, live="/healthz")
-    container["env"] = [{"name": IDENTITY_VARIABLE, "value": f"{node}_kube-{component}"}]
+    flags = flags | {name: kubeconfig for name in flags if name.endswith("kubeconfig")}
+    if "flex-volume-plugin-dir" in flags:  # it creates that directory, and a container's /usr is read-only
+        flags["flex-volume-plugin-dir"] = "/tmp/flexvolume"
+    endpoint = {"host": "127.0.0.1", "port": int(flags["secure-port"]), "scheme": "HTTPS"}
+    container = probes(endpoint, live="/healthz", started="/healthz" if is_upstream else "/readyz")
+    if not is_upstream:
+        flags = {"leader-elect-sole-candidate": "true"} | flags
+        container["env"] = [{"name": IDENTITY_VARIABLE, "value": f"{node}_kube-{component}"}]
     return _static_pod(
         f"kube-{component}", flags, volumes | {"kubeconfig": (kubeconfig, "FileOrCreate")}, cpu, container
     )
 
 
 def _serving_files(flags: Flags) -> Volumes:
-    return {"serving-cert": (flags["tls-cert-file"], "File"), "serving-key": (flags["tls-private-key-file"], "File")}
+    names = {"serving-cert": "tls-cert-file", "serving-key": "tls-private-key-file", "client-ca": "client-ca-file"}
+    return {volume: (flags[name], "File") for volume, name in names.items() if name in flags}
 
 
 def _static_pod(name: str, flags: Flags, volumes: Volumes, cpu: str, container: Object) -> Object:

@@ -41,7 +41,7 @@ def iptables(monkeypatch):
         (spec_of(runtime="docker"), "does not go with --runtime docker"),
         (spec_of(apiservers=2), "more than one control-plane node or API server"),
         (spec_of({"hollow": {"nodes": "5"}}), "hollow nodes"),
-        (spec_of({"upstream": {"scheduler": "/bin/true"}}), "--upstream"),
+        (spec_of({"upstream": {"kubelet": "/bin/true"}}), "--upstream for a kubelet"),
         (spec_of({"hosts": ["example.test"]}), "--listen"),
         (spec_of({"dual": True}), "ipFamily: dual"),
         (spec_of({"flags": {"proxy-node-1": ["--v=4"]}}), "set flags.proxy"),

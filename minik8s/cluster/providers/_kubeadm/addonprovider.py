@@ -1,0 +1,34 @@
+"""The provider of a cluster whose components are the supervisor's processes, and whose add-ons run in pods."""
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers._supervised import SupervisedProvider
+
+if TYPE_CHECKING:
+    from minik8s.cluster.deadline import Deadline
+    from minik8s.kubeclient import Client
+
+
+class AddonPodsProvider(SupervisedProvider):
+    async def install_addons(self, client: "Client", progress: Progress) -> None:
+        from minik8s.cluster.providers._kubeadm import addons
+
+        await addons.install(self.spec, self.home, client, progress)
+
+    async def await_addons(
+        self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
+    ) -> None:
+        from minik8s.cluster.providers._kubeadm import addons
+
+        await addons.await_pods(self.spec, client, began, alive, deadline, progress)
+
+    def upgrade(self, progress: Progress, timeout: float) -> None:
+        from minik8s.cluster.providers._kubeadm import addons
+
+        self._upgrade_components(progress, timeout)
+        asyncio.run(addons.restart(self.spec, self.home, progress))
+
+    def _upgrade_components(self, progress: Progress, timeout: float) -> None:
+        super().upgrade(progress, timeout)

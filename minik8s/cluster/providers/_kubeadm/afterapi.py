@@ -1,0 +1,41 @@
+"""Runs upstream's scheduler or controller manager once the node's API server is ready. The arguments are its command.
+
+The kubelet starts all static pods at once, and client-go would back off for seconds after its first failed requests.
+"""
+
+import contextlib
+import http.client
+import os
+import ssl
+import sys
+import time
+
+_PORT = 6443
+#: After that, the component starts anyway, and its log tells what is wrong.
+_TIMEOUT = 60.0
+
+
+def main(command: list[str]) -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE  # nothing secret is sent, and the answer only ends the wait
+    connection = http.client.HTTPSConnection("127.0.0.1", _PORT, timeout=5, context=context)
+    deadline = time.monotonic() + _TIMEOUT
+    while not _is_up(connection) and time.monotonic() < deadline:
+        time.sleep(0.1)
+    os.execv(command[0], command)
+
+
+def _is_up(connection: http.client.HTTPSConnection) -> bool:
+    """Return whether the server is ready, or refuses anonymous requests and so cannot say."""
+    with contextlib.suppress(OSError, http.client.HTTPException):
+        connection.request("GET", "/readyz")
+        response = connection.getresponse()
+        response.read()
+        return response.status in (http.HTTPStatus.OK, http.HTTPStatus.UNAUTHORIZED)
+    connection.close()
+    return False
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
