@@ -42,6 +42,16 @@ def test_upstream_binary_that_knows_the_insecure_port_has_it_closed(tmp_path, ex
     assert _without_insecure_port(Process("scheduler", "", ("--v=1",), REST, "", program=str(program))).flags == flags
 
 
+@pytest.mark.linux
+def test_socket_of_another_network_namespace_does_not_stand_for_the_same_address_here(monkeypatch):
+    with socket.socket() as inherited:
+        inherited.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        inherited.bind(("127.0.0.1", 0))  # as it does not listen, the address is free here
+        address = inherited.getsockname()
+        monkeypatch.setattr(listeners, "handed_over", lambda: [inherited])
+        assert listeners.take_over(*address) == ([inherited], [address])
+
+
 def test_upgrade_closes_the_socket_on_all_addresses_that_it_inherits(monkeypatch):
     with socket.create_server(("0.0.0.0", 0)) as inherited:
         port = inherited.getsockname()[1]

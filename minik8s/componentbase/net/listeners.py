@@ -21,7 +21,8 @@ def handed_over() -> list[socket.socket]:
 def take_over(hosts: str, port: int) -> tuple[list[socket.socket], list[tuple[str, int]]]:
     """Return the inherited sockets, and the addresses of the comma-separated ``hosts`` that have none among them.
 
-    An inherited socket on all addresses is closed unless ``hosts`` asks for it.
+    An inherited socket on all addresses is closed unless ``hosts`` asks for it. One from another network namespace, as
+    in a rootless cluster, does not serve its address in this one.
     """
     wanted = [(host, port) for host in hosts.split(",")]
     listeners = []
@@ -32,7 +33,18 @@ def take_over(hosts: str, port: int) -> tuple[list[socket.socket], list[tuple[st
         else:
             listeners.append(listener)
     inherited = [listener.getsockname()[:2] for listener in listeners]
-    return listeners, [address for address in wanted if address not in inherited]
+    return listeners, [address for address in wanted if address not in inherited or _is_unused(address)]
+
+
+def _is_unused(address: tuple[str, int]) -> bool:
+    """Return whether nothing listens at an address in this network namespace."""
+    with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(address)
+        except OSError:
+            return False
+    return True
 
 
 def listen(host: str, port: int) -> socket.socket:
