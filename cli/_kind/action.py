@@ -21,6 +21,8 @@ from minik8s.cluster.state.home import root
 
 #: Command -> its Ubuntu package.
 PACKAGES = {"newuidmap": "uidmap", "iptables": "iptables"}
+#: The CNI reference plugins, which most network plugins call.
+_CNI_PACKAGES = {"/usr/lib/cni/portmap": "containernetworking-plugins"}
 #: Settings that have to be 0 for a plain user's nodes, and for extraPortMappings from ports 80 and 443.
 SYSCTLS = ("kernel.apparmor_restrict_unprivileged_userns", "net.ipv4.ip_unprivileged_port_start")
 PROC_SYS = Path("/proc/sys")
@@ -30,7 +32,7 @@ def run(_: Options) -> list[str]:
     if not {"INPUTS", "GITHUB_PATH", "GITHUB_OUTPUT"} <= os.environ.keys():
         raise ClusterError("this command is a step of action.yml; elsewhere, use: mk8s kind install")
     inputs = json.loads(os.environ["INPUTS"])
-    prepare_machine()
+    prepare_machine(for_own_cni=_may_bring_own_cni(inputs))
     _install_kind(inputs["version"])
     if inputs["kubectl_version"] or not shutil.which("kubectl"):
         _install_kubectl(inputs["kubectl_version"] or VERSION)
@@ -48,8 +50,16 @@ def run(_: Options) -> list[str]:
     return []
 
 
-def prepare_machine() -> None:
-    if missing := [package for command, package in PACKAGES.items() if not shutil.which(command)]:
+def _may_bring_own_cni(inputs: dict[str, str]) -> bool:
+    """Return whether the job may install a network plugin. If it creates the cluster itself, its file is unknown."""
+    config = Path(inputs.get("config", ""))
+    is_in_file = config.is_file() and b"disableDefaultCNI" in config.read_bytes()
+    return is_in_file or inputs["install_only"] not in ("", "false")
+
+
+def prepare_machine(*, for_own_cni: bool = False) -> None:
+    packages = PACKAGES | _CNI_PACKAGES if for_own_cni else PACKAGES
+    if missing := [package for command, package in packages.items() if not shutil.which(command)]:
         _as_root("apt-get", "update", "-qq")
         _as_root("apt-get", "install", "-y", "-qq", "--no-install-recommends", *missing)
     for name in SYSCTLS if os.geteuid() else ():

@@ -157,7 +157,7 @@ def test_action_prepares_a_stock_runner_and_its_registry(tmp_path, monkeypatch):
 
 def test_action_exports_a_command_that_reports_the_pinned_release(kind, monkeypatch):
     monkeypatch.setenv("INPUTS", json.dumps(INPUTS | {"version": "v0.23.0", "install_only": "true"}))
-    monkeypatch.setattr(action, "prepare_machine", lambda: None)
+    monkeypatch.setattr(action, "prepare_machine", lambda for_own_cni: None)
     monkeypatch.setattr(action, "_install_kubectl", lambda version: None)
     assert kind("action")[0] == 0
     monkeypatch.delenv(commands.PINNED)

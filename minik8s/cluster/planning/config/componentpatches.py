@@ -5,7 +5,8 @@ from typing import Any
 
 from minik8s.apimachinery.patch import json_merge
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.config.kubeadm import _FIELD, _set_default_flags
+from minik8s.cluster.planning.config._patching import FIELD
+from minik8s.cluster.planning.config.kubeadm import _set_default_flags
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.componentbase.upstream import Setting, Unsupported, fields
 
@@ -31,17 +32,17 @@ def apply(config: Cluster, notes: list[str], upstream: Collection[str]) -> None:
         if not patches:
             continue
         if component in upstream:
-            notes.append(f"{_FIELD}: {kind} has no effect with upstream's {component}: set its flags below flags:")
+            notes.append(f"{FIELD}: {kind} has no effect with upstream's {component}: set its flags below flags:")
             continue
         try:
             flags = _flags(kind, patches, notes)
         except ValueError as error:
-            raise ClusterError(f"{_FIELD}: {kind}: {error}") from None
+            raise ClusterError(f"{FIELD}: {kind}: {error}") from None
         mode = flags.pop("proxy-mode", "iptables")
         if mode == "nftables":
             config.networking.kubeProxyMode = "nftables"
         elif mode != "iptables":
-            notes.append(f"{_FIELD}: mode of {kind} has no effect: Services are forwarded by iptables or nftables")
+            notes.append(f"{FIELD}: mode of {kind} has no effect: Services are forwarded by iptables or nftables")
         _set_default_flags(config, config.flags, component, flags, notes)
 
 
@@ -62,7 +63,7 @@ def _flags(kind: str, patches: list[dict[str, Any]], notes: list[str]) -> dict[s
     document.pop("metadata", None)  # kind once matched patches by name
     flags = {}
     for path, setting, value in fields.walk(_COMPONENTS[kind], document):
-        name = f"{_FIELD}: {path} of {kind}"
+        name = f"{FIELD}: {path} of {kind}"
         if setting is None:
             notes.append(f"{name} has no effect: there is no such field")
             continue

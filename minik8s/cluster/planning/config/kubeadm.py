@@ -15,8 +15,7 @@ from pydantic import ValidationError
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import _patching
-from minik8s.cluster.planning.config._patching import FIELD as _FIELD
-from minik8s.cluster.planning.config._patching import Document
+from minik8s.cluster.planning.config._patching import FIELD, Document
 from minik8s.cluster.planning.config.schema import Cluster, Networking, Node, Taint
 
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllers", "scheduler": "scheduler"}
@@ -65,12 +64,12 @@ def merge(config: Cluster, notes: list[str], kubernetes_version: str = "", kind_
     try:
         _merge(config, notes, kubernetes_version, kind_version)
     except (AttributeError, TypeError) as error:
-        raise ClusterError(f"{_FIELD}: a patch is not a valid kubeadm configuration: {error}") from None
+        raise ClusterError(f"{FIELD}: a patch is not a valid kubeadm configuration: {error}") from None
     notes[:] = dict.fromkeys(notes)  # a patch is often repeated for each node
 
 
 def _merge(config: Cluster, notes: list[str], kubernetes_version: str, kind_version: str) -> None:
-    shared = _patching.patches_of(config, _FIELD)
+    shared = _patching.patches_of(config, FIELD)
     if config.nodes is None and any(patch.kind in ("InitConfiguration", _JOIN) for patch in shared):
         config.nodes = [Node()]  # the default, which the patch is for
     nodes = config.nodes or [Node()]
@@ -84,12 +83,12 @@ def _merge(config: Cluster, notes: list[str], kubernetes_version: str, kind_vers
         documents = _patching.generate(config, node, versions)
         for patch in shared:
             if _patching.apply(patch, documents, notes) and patch.kind == _JOIN and len(nodes) == 1:
-                notes.append(f"{_FIELD}: {_JOIN} has no effect: it selects no node, because no node joins the first")
-        for patch in _patching.patches_of(node, f"nodes[{number}].{_FIELD}"):
+                notes.append(f"{FIELD}: {_JOIN} has no effect: it selects no node, because no node joins the first")
+        for patch in _patching.patches_of(node, f"nodes[{number}].{FIELD}"):
             is_read = (patch.kind == _JOIN) == (node is not first)
             if _patching.apply(patch, documents, notes) and not is_read:
                 rule = f"as in kind, the nodes that join take only {_JOIN}, and the first control plane all other kinds"
-                notes.append(f"{_FIELD}: {patch.kind} has no effect on nodes[{number}]: {rule}")
+                notes.append(f"{FIELD}: {patch.kind} has no effect on nodes[{number}]: {rule}")
         if node is first:
             _apply_cluster_documents(documents, first, config, notes)
         kind = "InitConfiguration" if node is first else _JOIN
@@ -98,7 +97,7 @@ def _merge(config: Cluster, notes: list[str], kubernetes_version: str, kind_vers
 
 def _note_unread(section: dict[str, Any], known: set[str], name: str, notes: list[str]) -> None:
     if unread := sorted(section.keys() - known):
-        notes.append(f"{_FIELD}: {', '.join(unread)} of {name} has no effect")
+        notes.append(f"{FIELD}: {', '.join(unread)} of {name} has no effect")
 
 
 def _set_default_flags(config: Cluster, flags: Any, component: str, values: dict[str, str], notes: list[str]) -> None:
@@ -108,7 +107,7 @@ def _set_default_flags(config: Cluster, flags: Any, component: str, values: dict
             flags[component][flag] = value
             config.foreign.add(flag)
         elif (existing := flags[component][flag]) != value:
-            notes.append(f"{_FIELD}: --{flag}={value} of {component} has no effect: it is already set to {existing}")
+            notes.append(f"{FIELD}: --{flag}={value} of {component} has no effect: it is already set to {existing}")
 
 
 def _apply_cluster_documents(documents: dict[str, Document], first: Node, config: Cluster, notes: list[str]) -> None:
@@ -135,7 +134,7 @@ def _apply_networking(networking: dict[str, Any], config: Cluster, notes: list[s
     try:
         config.networking = Networking.model_validate(config.networking.model_dump(exclude_unset=True) | subnets)
     except ValidationError as error:
-        raise ClusterError(f"{_FIELD}: networking: {error.errors()[0]['msg']}") from None
+        raise ClusterError(f"{FIELD}: networking: {error.errors()[0]['msg']}") from None
     restated = {"dnsDomain"} if networking.get("dnsDomain") == "cluster.local" else set()
     _note_unread(networking, {*subnets, *restated}, "networking", notes)
 
@@ -160,7 +159,7 @@ def _replace_labels(node: Node, node_labels: str, notes: list[str]) -> None:
     for label in filter(None, node_labels.split(",")):
         key, _, value = (part.strip() for part in label.partition("="))
         if errors := [*names.qualified_name(key), *names.label_value(value)]:
-            raise ClusterError(f"{_FIELD}: node-labels: {label!r} is not a valid label: {errors[0]}")
+            raise ClusterError(f"{FIELD}: node-labels: {label!r} is not a valid label: {errors[0]}")
         labels[key] = value
     for key, value in sorted(node.labels.items() - labels.items()):
         notes.append(
@@ -173,7 +172,7 @@ def _taint(taint: Any) -> Taint:
     try:
         return Taint.model_validate(taint)
     except ValidationError as error:
-        raise ClusterError(f"{_FIELD}: {taint} is not a valid taint: {error.errors()[0]['msg']}") from None
+        raise ClusterError(f"{FIELD}: {taint} is not a valid taint: {error.errors()[0]['msg']}") from None
 
 
 def _arguments(extra_args: dict[str, Any]) -> dict[str, str]:

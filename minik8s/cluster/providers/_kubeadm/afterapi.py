@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import os
 import ssl
+import subprocess
 import sys
 import time
 
@@ -16,6 +17,10 @@ _TIMEOUT = 60.0
 
 
 def main(command: list[str]) -> None:
+    program, *flags = command
+    # Up to 1.23, these also serve plain HTTP on all addresses, unless told not to. Later releases refuse the flag.
+    if not subprocess.run([program, "--port=0", "--version"], capture_output=True, check=False).returncode:
+        flags.insert(0, "--port=0")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE  # nothing secret is sent, and the answer only ends the wait
@@ -23,7 +28,7 @@ def main(command: list[str]) -> None:
     deadline = time.monotonic() + _TIMEOUT
     while not _is_up(connection) and time.monotonic() < deadline:
         time.sleep(0.1)
-    os.execv(command[0], command)
+    os.execv(program, [program, *flags])
 
 
 def _is_up(connection: http.client.HTTPSConnection) -> bool:
