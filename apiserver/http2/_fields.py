@@ -15,6 +15,7 @@ _COMMON_METHODS = {method.encode(): method for method in ("GET", "HEAD", "POST",
 _MAX_LENGTH_DIGITS = 18
 #: The longest string whose length HPACK writes in one byte.
 _SHORT = 126
+_MAX_LITERALS = 512
 _has_space = re.compile(rb"[ \t]").search
 
 
@@ -112,10 +113,21 @@ def check_trailers(fields: list[Field]) -> None:
 
 def encode_response(status: int, headers: Iterable[Field]) -> bytes:
     """Encode a response's header block as plain literals, which cost both sides the least. Names are in lower case."""
-    parts = [b"\x88" if status == 200 else b"\x08\x03%d" % status]
-    for name, value in headers:
-        if len(value) <= _SHORT >= len(name):
-            parts.append(b"\0%c%b%c%b" % (len(name), name, len(value), value))
-        else:
-            parts.append(b"\0%b%b%b%b" % (encode_integer(len(name), 7), name, encode_integer(len(value), 7), value))
-    return b"".join(parts)
+    return (b"\x88" if status == 200 else b"\x08\x03%d" % status) + b"".join(map(_LITERALS.__getitem__, headers))
+
+
+class _Literals(dict[Field, bytes]):
+    """Encodes fields, and remembers the short ones: most are the same in every response."""
+
+    def __missing__(self, field: Field) -> bytes:
+        name, value = field
+        if max(len(name), len(value)) > _SHORT:
+            return b"\0%b%b%b%b" % (encode_integer(len(name), 7), name, encode_integer(len(value), 7), value)
+        if len(self) >= _MAX_LITERALS:
+            self.clear()
+        literal = b"\0%c%b%c%b" % (len(name), name, len(value), value)
+        self[field] = literal
+        return literal
+
+
+_LITERALS = _Literals()

@@ -102,6 +102,13 @@ class Http2Connection(AcceptedConnection):
         self._unread_bytes = 0
         super().resume_writing()
 
+    def write_response(self, data: bytes) -> None:
+        """Send a whole response: at once if its request is the only one, else together with the others' frames."""
+        if len(self.streams) > 1 or self._outgoing or self.closed or self._transport.is_closing():
+            self.write(data)
+        else:
+            self._transport.write(data)
+
     def _send_outgoing(self) -> None:
         if not self.writable:
             self._unread_bytes += self._outgoing_size

@@ -13,7 +13,7 @@ from starlette.types import ASGIApp, Message
 
 from minik8s.apiserver._timeslice import next_turn
 from minik8s.apiserver.http2._fields import RequestHead, encode_response
-from minik8s.apiserver.pieces import BYTES_PER_TURN, PIECE_BYTES, Pieces
+from minik8s.apiserver.pieces import BYTES_PER_TURN, PIECE_BYTES, Pieces, whole
 from minik8s.apiserver.user import User
 from minik8s.etcd_raft.http2 import frames
 from minik8s.etcd_raft.http2.connection import Stream
@@ -31,7 +31,7 @@ class Exchange(Stream):
     """A stream that carries one request. It is also its own ``transport``, as far as handlers use one."""
 
     __slots__ = (
-        "_arrived", "_body", "_expects_continue", "_is_head", "_is_read", "_lost_callbacks", "_missing", "_started",
+        "_body", "_changed", "_expects_continue", "_is_read", "_lost_callbacks", "_missing", "_omits_body", "_started",
         "_was_refused", "_writable_callback", "more_body",
     )  # fmt: skip
     connection: "Http2Connection"
@@ -44,8 +44,8 @@ class Exchange(Stream):
         self._missing = head.length  # what Content-Length still promises
         self._is_read = False
         self._expects_continue = head.expects_continue
-        self._arrived: asyncio.Event | None = None
-        self._is_head = head.method == b"HEAD"
+        self._changed: asyncio.Event | None = None
+        self._omits_body = head.method == b"HEAD"
         self._started = False
         self._was_refused = False
         self._lost_callbacks: list[Callable[[], None]] = []
@@ -82,9 +82,7 @@ class Exchange(Stream):
                 self._is_read = self.remote_closed
                 self.consumed(len(body))
                 return {"type": "http.request", "body": body, "more_body": self.more_body}
-            self._arrived = self._arrived or asyncio.Event()
-            self._arrived.clear()
-            await self._arrived.wait()
+            await self._wait()
         return {"type": "http.disconnect"}
 
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
@@ -99,9 +97,15 @@ class Exchange(Stream):
             self.consumed(size - len(payload))  # padding
         self._wake()
 
+    async def _wait(self) -> None:
+        """Wait until data arrives, the send buffer empties or the stream ends."""
+        self._changed = self._changed or asyncio.Event()
+        self._changed.clear()
+        await self._changed.wait()
+
     def _wake(self) -> None:
-        if self._arrived is not None:
-            self._arrived.set()
+        if self._changed is not None:
+            self._changed.set()
 
     # --- the response
 
@@ -110,16 +114,18 @@ class Exchange(Stream):
         if self.is_closing():
             return
         connection = self.connection
-        size = 0 if self._is_head or status in _WITHOUT_BODY else len(body)
+        size = 0 if self._omits_body or status in _WITHOUT_BODY else len(body)
         head = self._start(status, headers, not size)
+        room = min(connection.peer_frame, self.send_window, connection.send_window, PIECE_BYTES)
         if not size:
             self._end(head)
-        elif (
-            size <= min(connection.peer_frame, self.send_window, connection.send_window, PIECE_BYTES)
-            and connection.writable
-        ):
+        elif size <= room and connection.writable:
             connection.send_window -= size
-            self._end(b"".join((head, frames.head(size, frames.DATA, frames.END_STREAM, self.id), bytes(body))))
+            data_head = frames.head(size, frames.DATA, frames.END_STREAM, self.id)
+            connection.write_response(b"".join((head, data_head, whole(body))))
+            self.local_closed = True
+            connection.after_final(self)
+            self._wake()
         else:
             connection.write(head)
             await self._write_body(body)
@@ -131,14 +137,18 @@ class Exchange(Stream):
             return
         if message["type"] == "http.response.start":
             status = message["status"]
-            self._is_head = self._is_head or status in _WITHOUT_BODY
+            self._omits_body = self._omits_body or status in _WITHOUT_BODY
             self.connection.write(self._start(status, _checked(message.get("headers", ())), False))
             return
         if not self._started:
             raise RuntimeError(f"{message['type']} before http.response.start")
-        if not self._is_head:
-            await self._write_body(message.get("body", b""))
+        body = message.get("body", b"")
+        if not self._omits_body:
+            await self._write_body(body)
         if not message.get("more_body"):
+            # A connection without handlers may time out, but the end of a log must wait for a reader however slow.
+            while self.pending_size and not body:
+                await self._wait()
             self._end_body()
 
     def _start(self, status: int, headers: list[Field], end: bool) -> bytes:
@@ -157,11 +167,8 @@ class Exchange(Stream):
 
     async def _write_body(self, body: bytes | Pieces) -> None:
         """Write piece by piece, so that a client that stops reading holds two pieces at most."""
-        pieces = (
-            body if isinstance(body, Pieces) else (body[i : i + PIECE_BYTES] for i in range(0, len(body), PIECE_BYTES))
-        )
         written = 0
-        for piece in pieces:
+        for piece in _pieces(body):
             if written >= BYTES_PER_TURN:
                 written = 0
                 await next_turn()  # a fast reader never causes back-pressure
@@ -196,7 +203,10 @@ class Exchange(Stream):
 
     def flush(self) -> None:
         super().flush()
-        if self._was_refused and not self.pending_size:
+        if self.pending_size:
+            return
+        self._wake()
+        if self._was_refused:
             self._was_refused = False
             self.connection.loop.call_soon(self._notify_writable)  # not now: the callback may be what is writing
 
@@ -241,6 +251,12 @@ class Exchange(Stream):
     def get_extra_info(self, name: str) -> Any:
         """Describe the connection. A stream has no socket of its own to wait for."""
         return None if name == "socket" else self.connection.extra(name)
+
+
+def _pieces(body: bytes | Pieces) -> Iterable[bytes]:
+    if isinstance(body, Pieces):
+        return body
+    return (body[start : start + PIECE_BYTES] for start in range(0, len(body), PIECE_BYTES))
 
 
 def _checked(headers: Iterable[Field]) -> list[Field]:

@@ -58,6 +58,11 @@ class Served:
                 await send({"type": "http.response.start", "status": 204, "headers": headers})
                 await send({"type": "http.response.body", "body": b"dropped"})
                 return
+            case ["log"]:
+                await send({"type": "http.response.start", "status": 200})
+                await send({"type": "http.response.body", "body": bytes(100_000), "more_body": True})
+                await send({"type": "http.response.body"})
+                return
             case ["broken"]:
                 await send({"type": "http.response.start", "status": 200})
                 raise ZeroDivisionError

@@ -74,6 +74,15 @@ async def test_an_unread_response_holds_up_no_other_and_buffers_little(served, p
     assert len(stalled.body) == 5_000_001
 
 
+async def test_the_end_of_a_stream_waits_for_a_slow_reader_without_a_timeout(served, peer):
+    log = peer.open("GET", "/log", reading=False)
+    await peer.until(lambda: log.body)
+    assert not any(served.connection.overdue(now, 32, 180) for now in (0, 3600))
+    peer.resume(log)
+    await peer.until(lambda: log.ended)
+    assert log.body == bytes(100_000)
+
+
 @pytest.mark.parametrize("ending", ["reset", "disconnect"])
 async def test_a_reset_or_a_disconnect_ends_the_handlers_that_wait_for_the_client(served, peer, ending):
     reader = peer.open("POST", "/echo", end=False)
