@@ -56,7 +56,7 @@ class Protocol(connection.Protocol):
         self._pending_head: tuple[Any, float] | None = None
         self._writable_callback: Callable[[], None] | None = None
 
-    def connection_made(self, transport: Any) -> None:  # type: ignore[override]
+    def connection_made(self, transport: Any) -> None:
         tls = transport.get_extra_info("ssl_object")
         if self._http2 is None or tls is None or tls.selected_alpn_protocol() != "h2":
             super().connection_made(transport)

@@ -99,7 +99,7 @@ def _rare_method(method: bytes) -> str:
     if not method.replace(b"-", b"").isalpha():
         raise BadRequest
     try:
-        httptools.HttpRequestParser(None).feed_data(method + b" / HTTP/1.1\r\n\r\n")
+        httptools.HttpRequestParser(object()).feed_data(method + b" / HTTP/1.1\r\n\r\n")
     except (httptools.HttpParserError, httptools.HttpParserUpgrade):
         raise BadRequest from None
     return method.decode()

@@ -203,11 +203,11 @@ class Http2Connection(AcceptedConnection):
 
     # --- the end
 
-    def overdue(self, now: float, first_seconds: float, idle_seconds: float) -> bool:
+    def overdue(self, now: float, head_seconds: float, idle_seconds: float) -> bool:
         """Return whether to drop the connection. The server polls this periodically.
 
-        A client that begins no request and reads no data is asked to leave: after ``first_seconds`` if it never made a
-        request, else after ``idle_seconds``. It is overdue if it is still there ``first_seconds`` later.
+        A client that begins no request and reads no data is asked to leave: after ``head_seconds`` if it owes a first
+        request or the end of one's headers, else after ``idle_seconds``. It is overdue another ``head_seconds`` later.
         """
         progress = (self._last_stream_id, self.unsent)
         if self._handlers_running:
@@ -215,10 +215,11 @@ class Http2Connection(AcceptedConnection):
             return False
         if self._idle is None or self._idle[0] != progress:
             self._idle = (progress, now)
-        excess = now - self._idle[1] - (idle_seconds if self._last_stream_id else first_seconds)
+        awaits_head = not self._last_stream_id or self._block is not None
+        excess = now - self._idle[1] - (head_seconds if awaits_head else idle_seconds)
         if excess >= 0:
             self.shutdown()
-        return excess >= first_seconds
+        return excess >= head_seconds
 
     def announce_shutdown(self) -> None:
         """Tell the client to send new requests elsewhere, but still serve those in transit (RFC 9113, 6.8).
