@@ -26,12 +26,11 @@ def render(name: str, home: Home, *, internal: bool = False) -> dict[str, Any]:
     own = kubeconfigfile.read(str(home.own_kubeconfig))
     cluster = own["clusters"][0]["cluster"] | {"extensions": [_extension()]}
     if internal:
-        from minik8s.cluster.planning import _kubeadm as layout
-
         spec = Spec.load(home)
         if "compose" in spec.settings:
             raise ClusterError("--internal does not go with Compose: pods use https://kubernetes.default.svc")
-        cluster["server"] = layout.api_url(spec) if "layout" in spec.settings else spec.api_url(host=spec.host_address)
+        of_a_node = kubeconfigfile.read(str(home.kubeconfigs / f"proxy-{spec.node_names[0]}"))
+        cluster["server"] = of_a_node["clusters"][0]["cluster"]["server"]
     return own | {
         "clusters": [{"name": key, "cluster": cluster}],
         "users": [{"name": key, "user": own["users"][0]["user"]}],

@@ -10,7 +10,7 @@ from minik8s.componentbase.linux.privileges import has_root
 
 
 def obstacle(directory: Path) -> str:
-    """Return why nodes in ``directory`` cannot have such layers; empty if they can. Call in the cluster's namespaces."""
+    """Return why a cluster in ``directory`` cannot have such layers; empty if it can. Call in its user namespace."""
     with tempfile.TemporaryDirectory(prefix=".layers-", dir=directory) as scratch:
         try:
             filesystem._in_thread(lambda: _try_layers(Path(scratch).absolute()))

@@ -268,7 +268,7 @@ def _provisioner(spec: Spec) -> list[Object]:
 
 
 def _deployed_pod(spec: Spec, name: str, command: list[str], port: int | str, **container: object) -> Object:
-    """Return the spec of a Deployment's pod. ``command`` is one of our programs, which has health checks at ``port``."""
+    """Return the spec of a Deployment's pod. ``command`` is one of our programs, with health checks at ``port``."""
     container |= staticpods.probes({"port": port})
     container["readinessProbe"] = {"httpGet": {"port": port, "path": "/readyz"}, "timeoutSeconds": 5}
     if "layout" in spec.settings:
