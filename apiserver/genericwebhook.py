@@ -15,8 +15,10 @@ import orjson
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.auth import servercerts, truststore
 from minik8s.componentbase.auth.kubeconfig import Config, ConfigError
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.x509.verify import Pool
 
 log = logging.getLogger(__name__)
 #: The largest response accepted, in bytes.
@@ -56,6 +58,10 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
     return bytes(body)
 
 
+def _verifying_context(ca: bytes) -> ssl.SSLContext:
+    return servercerts.verifying(Pool.from_pem(ca) if ca else truststore.roots())
+
+
 class GenericWebhook:
     """A client for the server in a kubeconfig's current context. Raises ValueError, naming ``flag``, if the file is
     unusable. ``backoff`` replaces the delay before the first retry, in seconds.
@@ -71,11 +77,12 @@ class GenericWebhook:
             headers |= config.identity_headers()
             if config.token or config.token_file:
                 headers["authorization"] = f"Bearer {config.bearer_token()}"
-            self._tls = config.tls()
+            self._tls = config.tls(_verifying_context)
         except (ConfigError, OSError, ValueError) as error:
             raise ValueError(f"{flag}: {error}") from None
         url = urlsplit(config.server)
         self._url = url._replace(path=clean_path(url.path)).geturl()
+        self._extensions = {"sni_hostname": config.tls_server_name or None}
 
         def connect(context: ssl.SSLContext | None) -> httpx.AsyncClient:
             proxy = config.proxy_url or None
@@ -91,7 +98,9 @@ class GenericWebhook:
         for retries in range(_ATTEMPTS):
             try:
                 client = self._connect(self._tls() if self._tls else None)
-                body = await fetch(client, "POST", self._url, content=orjson.dumps(question))
+                body = await fetch(
+                    client, "POST", self._url, content=orjson.dumps(question), extensions=self._extensions
+                )
                 response = orjson.loads(body or b"{}")
                 return response if isinstance(response, dict) else {}
             except orjson.JSONDecodeError:

@@ -6,10 +6,12 @@ from minik8s.apimachinery import errors, hollow
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.options import Options
+from minik8s.componentbase.auth import servercerts
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httprequest import Headers
 from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
+from minik8s.componentbase.x509.verify import Pool
 
 _MAX_ERROR_BODY = 50 * 1024
 _DEFAULT_PORT = 10250
@@ -35,12 +37,9 @@ class Kubelets:
 
     def _make_context(self) -> ssl.SSLContext:
         options = self._options
-        context = ssl.create_default_context(cafile=options.kubelet_certificate_authority or None)
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13's default rejects certificates that Go accepts
-        if not options.kubelet_certificate_authority:
-            # As upstream without --kubelet-certificate-authority: encrypt, but do not verify the server.
-            context.check_hostname = False
-            context.verify_mode = ssl.CERT_NONE
+        authority = options.kubelet_certificate_authority
+        # As upstream without --kubelet-certificate-authority: encrypt, but do not verify the server.
+        context = servercerts.verifying(Pool.from_file(authority)) if authority else servercerts.unverified()
         if options.kubelet_client_certificate:
             context.load_cert_chain(options.kubelet_client_certificate, options.kubelet_client_key or None)
         return context

@@ -24,6 +24,7 @@ from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE
 from minik8s.apiserver.webhooks.client import CallFailed, read, trust
 from minik8s.apiserver.webhooks.services import find, resolve
+from minik8s.componentbase.auth import servercerts
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httpstream import HttpError, Location
@@ -102,12 +103,8 @@ class Provider:
 
     def _tls_context(self) -> ssl.SSLContext:
         options = self._context.options
-        if self._spec.get("insecureSkipTLSVerify"):
-            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            tls.check_hostname = False
-            tls.verify_mode = ssl.CERT_NONE
-        else:
-            tls = trust(self._spec.get("caBundle") or "")
+        skips_verification = self._spec.get("insecureSkipTLSVerify")
+        tls = servercerts.unverified() if skips_verification else trust(self._spec.get("caBundle") or "")
         if options.proxy_client_cert_file:
             try:
                 tls.load_cert_chain(options.proxy_client_cert_file, options.proxy_client_key_file or None)

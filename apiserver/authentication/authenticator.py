@@ -1,6 +1,6 @@
 """Authenticates a request by its client certificate, or else by its bearer token.
 
-An invalid token gets 401. A request without credentials is anonymous, and by default may read only health and
+Invalid credentials get 401. A request without credentials is anonymous, and by default may read only health and
 version.
 """
 
@@ -16,6 +16,7 @@ from minik8s.apiserver.metrics import Family, Histogram, histogram
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.user import ANONYMOUS, UNAUTHENTICATED_GROUP, TokenAuthenticator, User
 from minik8s.componentbase.world import current_world
+from minik8s.componentbase.x509.certificate import CertificateError
 
 log = logging.getLogger(__name__)
 NOBODY = User(ANONYMOUS, (UNAUTHENTICATED_GROUP,))
@@ -56,11 +57,12 @@ class Authenticator:
 
     async def authenticate(self, request: Request) -> User:
         """Return the request's user, who may be anonymous. Raises 401 for invalid credentials."""
-        user = self._certificate_user(request)
-        if user is not None:
-            if isinstance(user, x509.CertificateUser):
-                self._certificate_lifetimes.observe(user.not_after - current_world().time())
-            return user
+        rejection = None
+        try:
+            if (user := self._certificate_user(request)) is not None:
+                return user
+        except CertificateError as error:
+            rejection = str(error)
         authorization = request.header(b"authorization")
         if authorization:
             scheme, _, token = authorization.partition(" ")
@@ -68,6 +70,10 @@ class Authenticator:
         else:
             token = websocket.token_of(request)
         if not token:
+            if rejection is not None:
+                log.info("unable to authenticate the request: %s", rejection)
+                request.scope["connection"].shutdown()  # only a new connection can bring a renewed certificate
+                raise errors.unauthorized()
             if not self._anonymous:
                 raise errors.unauthorized()
             return NOBODY
@@ -78,13 +84,22 @@ class Authenticator:
             raise errors.unauthorized() from None
 
     def _certificate_user(self, request: Request) -> User | None:
-        """Return the user that the client certificate names or, for a front proxy's, the one in its headers."""
+        """Return the user that the client certificate names or, for a front proxy's, the one in its headers.
+
+        Raises CertificateError for an invalid certificate.
+        """
         connection = request.scope.get("connection")
         if connection is None:
             return None
+        user: User | None
         if self._front_proxy is not None:
-            return self._front_proxy.authenticate(connection, request)
-        return connection.user(x509.user_of)
+            user = self._front_proxy.authenticate(connection, request)
+        else:
+            user = connection.user(x509.user_of)
+        if isinstance(user, x509.CertificateUser):
+            x509.check_expiry(user.valid_until)
+            self._certificate_lifetimes.observe(user.not_after - current_world().time())
+        return user
 
     async def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> tuple[User, tuple[str, ...]]:
         """Return a token's user, and the requested audiences that it is valid for. Raises ``InvalidToken`` with

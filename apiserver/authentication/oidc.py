@@ -7,7 +7,6 @@ verifies signature, validity period, issuer and audience.
 import asyncio
 import base64
 import binascii
-import ssl
 from collections.abc import Sequence
 from typing import Any
 
@@ -19,8 +18,9 @@ from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.genericwebhook import WebhookError, fetch
 from minik8s.apiserver.identityoptions import IdentityOptions
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
-from minik8s.componentbase.auth import truststore
+from minik8s.componentbase.auth import servercerts, truststore
 from minik8s.componentbase.world import current_world
+from minik8s.componentbase.x509.verify import Pool
 
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")
 #: The minimum time between fetches of the provider's keys.
@@ -36,12 +36,12 @@ class OpenIdTokens:
 
         _validate_options(options)
         try:
-            trust = _trust(options.oidc_ca_file)
+            roots = Pool.from_file(options.oidc_ca_file) if options.oidc_ca_file else truststore.roots()
         except OSError as error:
             raise ValueError(f"--oidc-ca-file: {error}") from None
         self._options = options
         self._issuer = options.oidc_issuer_url
-        self._client = httpx.AsyncClient(verify=trust, timeout=_TIMEOUT_SECONDS, trust_env=False)
+        self._client = httpx.AsyncClient(verify=servercerts.verifying(roots), timeout=_TIMEOUT_SECONDS, trust_env=False)
         self._keys: dict[str, Any] = {}
         self._fetched_at = -_REFETCH_SECONDS
         self._fetch_lock = asyncio.Lock()
@@ -132,14 +132,6 @@ class OpenIdTokens:
                 except (jwt.PyJWTError, AttributeError):
                     continue  # an unsupported key type
             self._keys = keys_by_id
-
-
-def _trust(ca_file: str) -> ssl.SSLContext:
-    if not ca_file:
-        return truststore.client_context()
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(ca_file)
-    return context
 
 
 def _validate_options(options: IdentityOptions) -> None:

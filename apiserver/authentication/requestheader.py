@@ -1,12 +1,9 @@
 """Front-proxy authentication: a proxy with a trusted client certificate names the user in headers
 (``--requestheader-*``).
 
-Proxies have their own CA, so a proxy is recognized by the root of its verified certificate chain. This module is
-imported only if that CA is configured.
+Proxies have their own CA. This module is imported only if that CA is configured.
 """
 
-import ssl
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -14,15 +11,13 @@ from urllib.parse import unquote
 
 import orjson
 
-from minik8s.apimachinery import errors
 from minik8s.apiserver.authentication import x509
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
-
-#: ``_ssl.ENCODING_DER``
-_DER = 2
+from minik8s.componentbase.auth import clientcerts
+from minik8s.componentbase.x509.certificate import CertificateError
+from minik8s.componentbase.x509.verify import Pool
 
 
 class FrontProxy:
@@ -30,36 +25,35 @@ class FrontProxy:
 
     def __init__(self, options: Options) -> None:
         self._options = options
-        self._proxy_cas = _load_cas(options.requestheader_client_ca_file)
-        self._client_cas = _load_cas(options.client_ca_file)
+        for file in (options.requestheader_client_ca_file, options.client_ca_file):
+            try:
+                Pool.from_file(file)
+            except OSError as error:
+                raise ValueError(f"cannot read the CA certificates in {file}: {error}") from None
 
     def authenticate(self, connection: Any, request: Request) -> User | None:
         """Return the user of a client certificate, or the user that a trusted proxy's headers name.
 
-        Return None if there is no certificate, or if a proxy names no user but passes a token. Raises 401 for a
-        certificate that is valid for neither role.
+        Return None if there is no certificate. Raises CertificateError if there is one, but neither gives a user.
         """
-        user: User | None = connection.user(self._certificate_roles)
-        if not isinstance(user, _CertificateRoles):
+        user: User | None = connection.user(self._certificate_user)
+        if not isinstance(user, _Proxy):
             return user
-        if user.is_proxy and (named_user := self._user_from_headers(request)) is not None:
-            return named_user
-        if user.client_user is None and not request.header(b"authorization"):
-            raise errors.unauthorized()
-        return user.client_user
+        x509.check_expiry(user.valid_until)
+        return self._user_from_headers(request) or x509.user_of(user.tls)
 
-    def _certificate_roles(self, tls: Any) -> User | None:
-        """Work out whether the connection's certificate belongs to a client, a front proxy, or both."""
-        user = x509.user_of(tls)
-        certificate = tls.getpeercert() if tls is not None else None
-        if not certificate:
-            return None
-        root = _root_certificate(tls)
-        names = [value for part in certificate["subject"] for attribute, value in part if attribute == "commonName"]
+    def _certificate_user(self, tls: Any) -> User | None:
+        """Return a ``_Proxy`` if the connection's certificate is a front proxy's, or else the client's user."""
         allowed = self._options.requestheader_allowed_names
-        has_allowed_name = not allowed or any(name in allowed for name in names)
-        is_proxy = _is_trusted_root(self._proxy_cas, root) and has_allowed_name
-        return _CertificateRoles(user if _is_trusted_root(self._client_cas, root) else None, is_proxy=is_proxy)
+        try:
+            chain = clientcerts.verified(tls, self._options.requestheader_client_ca_file)
+            if chain is not None and allowed and chain[0].common_name not in allowed:
+                raise CertificateError(f"subject with cn={chain[0].common_name} is not in the allowed list")
+        except CertificateError:
+            if (user := x509.user_of(tls)) is None:
+                raise
+            return user
+        return None if chain is None else _Proxy(tls, x509.expiry_of(chain))
 
     def _user_from_headers(self, request: Request) -> User | None:
         options = self._options
@@ -76,19 +70,15 @@ class FrontProxy:
         return User(name, [*groups], next(_header_values(request, options.requestheader_uid_headers), ""), extra)
 
 
-class _CertificateRoles(User):
-    """What a connection's client certificate is trusted for.
+class _Proxy(User):
+    """A front proxy's connection, on which headers may name the user until the Unix time ``valid_until``."""
 
-    ``client_user`` is the user that it authenticates, or None if it is not a valid client certificate. ``is_proxy`` is
-    true if it belongs to a front proxy, which may name other users in headers.
-    """
+    __slots__ = ("tls", "valid_until")
 
-    __slots__ = ("client_user", "is_proxy")
-
-    def __init__(self, client_user: User | None, *, is_proxy: bool) -> None:
+    def __init__(self, tls: Any, valid_until: float) -> None:
         super().__init__("")
-        self.client_user = client_user
-        self.is_proxy = is_proxy
+        self.tls = tls
+        self.valid_until = valid_until
 
 
 def names_of(options: Options) -> list[str]:
@@ -125,30 +115,3 @@ def _header_values(request: Request, names: tuple[str, ...]) -> Iterator[str]:
 
 def _decode(value: bytes) -> str:
     return value.decode("utf-8", "surrogateescape")
-
-
-def _load_cas(file: str) -> TlsFiles:
-    def read() -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_verify_locations(file)
-        return context
-
-    try:
-        return TlsFiles([file], read)
-    except OSError as error:  # includes ssl.SSLError
-        raise ValueError(f"cannot read the CA certificates in {file}: {error}") from None
-
-
-def _is_trusted_root(authorities: TlsFiles, root: bytes) -> bool:
-    return root in authorities.context().get_ca_certs(binary_form=True)
-
-
-def _root_certificate(tls: Any) -> bytes:
-    """Return the root certificate of the verified chain in DER. A resumed session has none, and yields an empty,
-    untrusted value.
-    """
-    if sys.version_info >= (3, 13):
-        chain = tls.get_verified_chain()
-        return bytes(chain[-1]) if chain else b""
-    chain = tls._sslobj.get_verified_chain()  # public since Python 3.13
-    return bytes(chain[-1].public_bytes(_DER)) if chain else b""

@@ -7,7 +7,6 @@ them.
 
 import asyncio
 import base64
-import binascii
 import ssl
 from collections import OrderedDict
 from collections.abc import Callable
@@ -25,10 +24,11 @@ from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.genericwebhook import clean_path
 from minik8s.apiserver.webhooks.services import resolve
-from minik8s.componentbase.auth import truststore
+from minik8s.componentbase.auth import servercerts, truststore
 from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httpstream import Connection, HttpError, Location, StreamedResponse
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.componentbase.x509.verify import Pool
 
 #: The largest response, in bytes: enough for a base64 patch that replaces the largest allowed object.
 MAX_RESPONSE_BYTES = 5 * 1024 * 1024
@@ -119,17 +119,10 @@ class WebhookClient:
 
 def trust(bundle: str) -> ssl.SSLContext:
     """Build a TLS context that trusts a ``caBundle`` (base64 PEM), or the system's CAs if it is empty."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if bundle else truststore.client_context()
-    context.hostname_checks_common_name = False
-    if not bundle:
-        return context
-    # As in Go, every certificate in the bundle is a trust anchor, even if it is not a root.
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
-        context.load_verify_locations(cadata=base64.b64decode(bundle).decode("ascii"))
-    except (ssl.SSLError, binascii.Error, ValueError):
-        raise CallFailed("unable to load root certificates: unable to parse bytes as PEM block") from None
-    return context
+        return servercerts.verifying(Pool.from_pem(base64.b64decode(bundle)) if bundle else truststore.roots())
+    except (OSError, ValueError) as error:
+        raise CallFailed(str(error)) from None
 
 
 class _Server:

@@ -237,6 +237,12 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
     from minik8s.kubeclient.rest import ApiError
     from minik8s.kubeclient.wire import TransportError
 
+    if isinstance(error, ApiError) and error.code == 401:
+        from minik8s.cluster.certs import validity
+
+        config = load_config(options, kubeconfig_path(options))
+        clock_problem = validity.of_connection(error, config.ca, config.cert)
+        return "\n".join(filter(None, (format_api_error(error), clock_problem)))
     if isinstance(error, ApiError):
         return format_api_error(error)
     if isinstance(error, NoKubeconfig) and not options.kubeconfig:

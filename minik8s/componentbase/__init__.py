@@ -8,5 +8,6 @@ Read :mod:`.process` first, which shows the shape of a component's ``main``. The
 - :mod:`.host`: processes, durable files and disks, on Linux and macOS;
 - :mod:`.linux`: namespaces, cgroups, netlink and nftables;
 - :mod:`.net`: HTTP and WebSocket on plain connections;
-- :mod:`.tracing`: spans and their export.
+- :mod:`.tracing`: spans and their export;
+- :mod:`.x509`: Go's rules for certificate chains.
 """

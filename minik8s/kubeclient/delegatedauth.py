@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from minik8s.componentbase.x509.certificate import CertificateError
 from minik8s.kubeclient import ApiError, Client, TransportError
 
 log = logging.getLogger(__name__)
@@ -34,14 +35,22 @@ class DelegatingAuthenticator:
 
     async def authenticate(self, scope: Mapping[str, Any]) -> User | None:
         """Return the user of the request in this ASGI scope, or None if it must get 401."""
-        subject = scope["connection"].subject()
+        is_rejected = False
+        try:
+            subject = scope["connection"].subject()
+        except CertificateError as error:
+            log.info("unable to authenticate the client certificate: %s", error)
+            scope["connection"].shutdown()  # only a new connection can bring a renewed certificate
+            is_rejected = True
+            subject = None
         if subject is not None and subject.get("commonName"):
             groups = (*subject.get("organizationName", ()), _AUTHENTICATED)
             return User(subject["commonName"][-1], groups)
         token = _bearer(scope["headers"])
         if token and self._client is not None:
             return await self._review_token(self._client, token)
-        return User(_ANONYMOUS, (_UNAUTHENTICATED,)) if self._anonymous and not token else None
+        has_credentials = token or is_rejected
+        return User(_ANONYMOUS, (_UNAUTHENTICATED,)) if self._anonymous and not has_credentials else None
 
     async def _review_token(self, client: Client, token: str) -> User | None:
         """Authenticate a bearer token with a cached TokenReview. Return None if it is invalid or the review fails."""

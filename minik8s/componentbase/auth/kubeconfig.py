@@ -21,6 +21,7 @@ from minik8s.componentbase.world import current_world
 SERVICE_ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 _MAX_DNS_LABEL = 63
 _CREDENTIALS = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
+Verifying = Callable[[bytes], ssl.SSLContext]
 
 
 class NoKubeconfig(ConfigError):
@@ -157,20 +158,23 @@ class Config(NamedTuple):
     def _invalid(self, cause: str) -> InvalidConfig:
         return InvalidConfig(f"{self.files[0]}: {cause}" if self.files else cause)
 
-    def tls(self) -> Callable[[], ssl.SSLContext] | None:
+    def tls(self, verifying: Verifying | None = None) -> Callable[[], ssl.SSLContext] | None:
         """Return a factory of TLS contexts that picks up renewed certificate files, or None for plain HTTP."""
         if not _is_tls(self.server):
             return None
-        return TlsFiles(self.files, lambda: self._renewed().ssl_context(), self.ssl_context()).context
+        return TlsFiles(self.files, lambda: self._renewed().ssl_context(verifying), self.ssl_context(verifying)).context
 
     def _renewed(self) -> "Config":
         fresh = self.again() if self.again else self
         # A certificate that the caller removed, to use another identity, must stay removed.
         return self._replace(ca=fresh.ca, cert=self.cert and fresh.cert, key=self.key and fresh.key)
 
-    def ssl_context(self) -> ssl.SSLContext:
-        """Build a TLS context that trusts only ``ca``, or else the system's CAs, and presents ``cert``."""
-        context = self._verifying_context()
+    def ssl_context(self, verifying: Verifying | None = None) -> ssl.SSLContext:
+        """Build a TLS context that trusts only ``ca``, or else the system's CAs, and presents ``cert``.
+
+        OpenSSL verifies the server, unless ``verifying`` makes another context from ``ca``.
+        """
+        context = verifying(self.ca) if verifying and not self.insecure_skip_tls_verify else self._verifying_context()
         if self.cert:
             self._add_client_certificate(context)
         return context
@@ -197,6 +201,7 @@ class Config(NamedTuple):
             raise self._invalid(f"unable to load root certificates: {cause}") from None
         # Python 3.13 turned this on. Unlike Go, it rejects certificates without a key usage or an authority key id.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Go, ``ca`` may be an intermediate CA
         return context
 
     def _add_client_certificate(self, context: ssl.SSLContext) -> None:

@@ -15,12 +15,14 @@ import httptools
 import uvicorn.server
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
+from minik8s.componentbase.auth import clientcerts
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.listeners import CIPHERS as CIPHERS
 from minik8s.componentbase.net.listeners import handed_over as handed_over
 from minik8s.componentbase.net.listeners import listen as listen
 from minik8s.componentbase.options import TlsOptions
+from minik8s.componentbase.x509.certificate import COMMON_NAME, ORGANIZATION
 
 #: How much a client may send after an upgrade request, before the response.
 _MAX_EARLY_BYTES = 1 << 20
@@ -59,15 +61,15 @@ class Protocol(HttpToolsProtocol):
             send.__self__.disconnected = True
 
     def subject(self) -> dict[str, list[str]] | None:
-        """Return the verified client certificate's subject, as ``{"commonName": [...], "organizationName": [...]}``."""
-        certificate = self.transport.get_extra_info("peercert")
-        if not certificate:
+        """Return the client certificate's subject, as ``{"commonName": [...], "organizationName": [...]}``.
+
+        Return None if there is no certificate. Raises CertificateError for an invalid one.
+        """
+        chain = clientcerts.verified(self.transport.get_extra_info("ssl_object"))
+        if chain is None:
             return None
-        attributes: dict[str, list[str]] = {}
-        for part in certificate.get("subject", ()):
-            for name, value in part:
-                attributes.setdefault(name, []).append(value)
-        return attributes
+        attributes = {"commonName": COMMON_NAME, "organizationName": ORGANIZATION}
+        return {name: values for name, oid in attributes.items() if (values := chain[0].subject_values(oid))}
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Break the reference cycles, so that the TLS buffers are freed now and not by a later collection."""
@@ -181,12 +183,12 @@ def secure(
     """Enable TLS on a uvicorn config, reloading the files when they change, and return the TLS context. If
     ``cert_file`` is empty, the server stays plain HTTP and None is returned.
 
-    ``authorities`` are CA files. If any is given, client certificates signed by them are requested but optional.
+    ``authorities`` are CA files. If any is given, clients are asked for a certificate (see ``clientcerts``).
     ``alpn`` lists the protocols to offer, the preferred one first.
     """
 
     def make() -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context = clientcerts.ServerContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(cert_file, key_file or None)
         context.set_ciphers(CIPHERS)
         if alpn:
@@ -195,9 +197,7 @@ def secure(
             from minik8s.componentbase.auth import tlspolicy
 
             tlspolicy.restrict(context, tls.tls_min_version, tls.tls_cipher_suites)
-        for file in filter(None, authorities):
-            context.load_verify_locations(file)
-            context.verify_mode = ssl.CERT_OPTIONAL
+        context.request_certificates(authorities)
         return context
 
     config.load()

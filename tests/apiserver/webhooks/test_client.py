@@ -67,7 +67,7 @@ async def test_only_servers_verified_by_the_ca_bundle_are_called(server: Webhook
 
     assert f"{tls} signed by unknown authority" in await _refused({**config, "caBundle": another})
     assert "unable to parse bytes as PEM block" in await _refused({**config, "caBundle": "AAAA"})
-    with pytest.raises(HttpError, match=f"{tls} is not valid for other.default.svc"):
+    with pytest.raises(HttpError, match=f"{tls} is valid for .*, not other.default.svc"):
         await httpstream.connect(Location("127.0.0.1", server.port, trust(server.bundle), "other.default.svc"))
     assert server.asked["/"] == []
 

@@ -1,0 +1,100 @@
+"""The libraries' verifiers. Each builds a path from a peer's certificate to a trusted one, and validates it.
+
+Neither accepts all that Go accepts. OpenSSL takes a certificate with its CA's name for a self-signed one, and insists
+on key identifiers and usages. cryptography follows the Web PKI, which has no version 1 certificates and few key types.
+"""
+
+import datetime
+import functools
+import ssl
+import warnings
+from collections.abc import Sequence
+from typing import Any
+
+from minik8s.componentbase.x509.certificate import Certificate
+
+#: ``_ssl.ENCODING_DER``
+_DER = 2
+_MAX_RECORD_BYTES = 1 << 14
+#: The TLS 1.2 suites ECDHE with AES-128-GCM, for an RSA certificate and for others.
+_RSA_SUITE = b"\xc0\x2f"
+_ECDSA_SUITE = b"\xc0\x2b"
+#: Secure renegotiation and the extended master secret, which a client may demand.
+_HELLO_EXTENSIONS = bytes.fromhex("ff01000100 00170000")
+
+
+def openssl_context(side: ssl._SSLMethod, anchors: Sequence[bytes]) -> ssl.SSLContext:
+    """Return a context in which each of these DER certificates is trusted, and RSA keys may have 1024 bits."""
+    context = ssl.SSLContext(side)
+    context.check_hostname = False
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.set_ciphers("DEFAULT:@SECLEVEL=1")
+    if anchors:
+        context.load_verify_locations(cadata=b"".join(anchors))
+    return context
+
+
+def chain_of(connection: Any, *, verified: bool) -> list[bytes]:
+    """Return the DER of the path that OpenSSL built on an ``SSLObject``, or else of what the peer sent."""
+    inner = connection._sslobj  # its methods are public only since Python 3.13
+    chain = inner.get_verified_chain() if verified else inner.get_unverified_chain()
+    return [entry.public_bytes(_DER) for entry in chain or ()]
+
+
+def by_openssl(presented: Sequence[Certificate], anchors: Sequence[Certificate]) -> list[bytes]:
+    """Return the path that OpenSSL validates for a server's certificates, in DER; empty if it refuses them.
+
+    Python offers that verifier only within a handshake. So a client in memory is shown the first two messages of a
+    TLS 1.2 server. If it then waits for the third, it has accepted the certificates.
+    """
+    suite = _RSA_SUITE if presented[0].key_type == "RSA" else _ECDSA_SUITE
+    hello = b"\x03\x03" + bytes(32) + b"\0" + suite + b"\0" + _sized(2, _HELLO_EXTENSIONS)
+    certificates = _sized(3, b"".join(_sized(3, certificate.raw) for certificate in presented))
+    messages = b"\x02" + _sized(3, hello) + b"\x0b" + _sized(3, certificates)
+    incoming = ssl.MemoryBIO()
+    for start in range(0, len(messages), _MAX_RECORD_BYTES):
+        incoming.write(b"\x16\x03\x03" + _sized(2, messages[start : start + _MAX_RECORD_BYTES]))
+    try:
+        client = _client_context(tuple(anchor.raw for anchor in anchors)).wrap_bio(incoming, ssl.MemoryBIO())
+        client.do_handshake()
+    except ssl.SSLWantReadError:
+        return chain_of(client, verified=True)
+    except ssl.SSLError:
+        pass
+    return []
+
+
+def by_cryptography(presented: Sequence[Certificate], anchors: Sequence[Certificate], now: float) -> list[bytes]:
+    """Return the path that cryptography validates at the Unix time ``now``, in DER; empty if it finds none.
+
+    It is told to demand no extension but a CA's basic constraints, so the caller must check usages and the host.
+    """
+    if not anchors:
+        return []
+    from cryptography import x509  # large, and needed only for what OpenSSL refuses
+    from cryptography.hazmat.primitives.serialization import Encoding
+    from cryptography.x509 import verification
+
+    anything = verification.ExtensionPolicy.permit_all()
+    for_cas = anything.require_present(x509.BasicConstraints, verification.Criticality.AGNOSTIC, None)
+    builder = verification.PolicyBuilder().extension_policies(ca_policy=for_cas, ee_policy=anything)
+    builder = builder.time(datetime.datetime.fromtimestamp(now, datetime.UTC))
+    try:
+        with warnings.catch_warnings(action="ignore"):  # about a serial number of zero, which Go has written
+            store = verification.Store([x509.load_der_x509_certificate(anchor.raw) for anchor in anchors])
+            leaf, *intermediates = (x509.load_der_x509_certificate(certificate.raw) for certificate in presented)
+            path = builder.store(store).build_client_verifier().verify(leaf, intermediates).chain
+    except (verification.VerificationError, x509.InvalidVersion, x509.UnsupportedGeneralNameType, ValueError):
+        return []
+    return [certificate.public_bytes(Encoding.DER) for certificate in path]
+
+
+@functools.lru_cache(16)
+def _client_context(anchors: tuple[bytes, ...]) -> ssl.SSLContext:
+    context = openssl_context(ssl.PROTOCOL_TLS_CLIENT, anchors)
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    return context
+
+
+def _sized(length_bytes: int, data: bytes) -> bytes:
+    return len(data).to_bytes(length_bytes) + data
