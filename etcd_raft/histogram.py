@@ -1,7 +1,8 @@
-"""A minimal Prometheus-style latency histogram."""
+"""The store's view of the shared histogram: etcd's bounds, and a count for each bucket by itself."""
 
-from bisect import bisect_left
 from collections.abc import Sequence
+
+from minik8s.componentbase import histogram
 
 # etcd's buckets for disk operations: 1 ms to 8 s, doubling.
 DISK = tuple(0.001 * 2**power for power in range(14))
@@ -9,19 +10,18 @@ DISK = tuple(0.001 * 2**power for power in range(14))
 NETWORK = tuple(0.0001 * 2**power for power in range(16))
 
 
-class Histogram:
+class Histogram(histogram.Histogram):
     def __init__(self, bounds: Sequence[float] = DISK) -> None:
-        self._bounds = bounds
-        self._counts = [0] * (len(bounds) + 1)
-        self.sum = 0.0
-        self.count = 0
+        super().__init__(tuple(bounds))
 
-    def observe(self, seconds: float) -> None:
-        self._counts[bisect_left(self._bounds, seconds)] += 1
-        self.sum += seconds
-        self.count += 1
+    @property
+    def sum(self) -> float:
+        return self.total
+
+    @property
+    def count(self) -> int:
+        return sum(self.counts)
 
     def buckets(self) -> list[tuple[str, int]]:
         """Return each bucket's upper bound and non-cumulative count."""
-        labels = [*(f"{bound:g}" for bound in self._bounds), "+Inf"]
-        return list(zip(labels, self._counts, strict=True))
+        return [(label, count) for (label, _), count in zip(super().buckets(), self.counts, strict=True)]

@@ -1,29 +1,15 @@
 """Lists, creates and removes mounts in the kubelet's mount namespace, such as tmpfs for memory-backed emptyDirs."""
 
 import asyncio
-import ctypes
 import logging
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from minik8s.componentbase.linux import syscalls
 from minik8s.kubelet import trees
-from minik8s.kubelet.cri.shim import syscalls
 
 log = logging.getLogger(__name__)
-
-_MNT_DETACH = 2
-_UMOUNT_NOFOLLOW = 8
-_libc = None
-
-
-def _call(name: str, *args: object) -> None:
-    global _libc
-    if _libc is None:
-        _libc = ctypes.CDLL(None, use_errno=True)
-    if getattr(_libc, name)(*args) != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number))
 
 
 def is_mount(path: Path) -> bool:
@@ -54,30 +40,30 @@ def share(path: Path) -> None:
     shared = {target: is_shared for target, is_shared in _mounts() if target == path or target in path.parents}
     if shared[max(shared, key=lambda target: len(target.parts))]:
         return
-    tree = syscalls.open_tree(str(path))
+    tree = syscalls.open_tree(str(path), action=f"bind {path}")
     try:
         for target in reversed(below(path)):  # the cloned tree has copies that would hide them
             unmount(target)
-        syscalls.move_mount(tree, str(path))
+        syscalls.move_mount(tree, str(path), action=f"mount on {path}")
     finally:
         os.close(tree)
-    syscalls.mount("", str(path), "", syscalls.MS_SHARED | syscalls.MS_REC)
+    syscalls.mount("", str(path), flags=syscalls.MS_SHARED | syscalls.MS_REC, action=f"share {path}")
 
 
 def mount_tmpfs(path: Path, size: int = 0) -> None:
     """Mount a world-writable tmpfs of ``size`` bytes; 0 means the kernel's default, half of the memory."""
     options = f"size={size},mode=1777" if size else "mode=1777"
-    _call("mount", b"tmpfs", os.fsencode(path), b"tmpfs", 0, options.encode())
+    syscalls.mount("tmpfs", str(path), "tmpfs", options=options)
 
 
 def mount_huge_pages(path: Path, page_size: int) -> None:
     """Mount a hugetlbfs with ``page_size`` bytes per page. Usage is bounded by the containers' limits."""
-    _call("mount", b"nodev", os.fsencode(path), b"hugetlbfs", 0, f"pagesize={page_size},mode=0777".encode())
+    syscalls.mount("nodev", str(path), "hugetlbfs", options=f"pagesize={page_size},mode=0777")
 
 
 def unmount(path: Path) -> None:
     """Unmount lazily, since an exiting container may still use the mount."""
-    _call("umount2", os.fsencode(path), _MNT_DETACH | _UMOUNT_NOFOLLOW)
+    syscalls.unmount_lazily(str(path), syscalls.UMOUNT_NOFOLLOW)
 
 
 async def remove_tree(path: Path) -> None:

@@ -10,7 +10,6 @@ the new namespace only. So files can be added at any path without touching the m
 """
 
 import contextlib
-import ctypes
 import json
 import os
 import signal
@@ -22,16 +21,11 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.operatorcheck import CheckError
 
 _MACHINE = ".machine"
-_CLONE_NEWNS = 0x20000
-_CLONE_NEWUSER = 0x10000000
-_CLONE_NEWNET = 0x40000000
-_MS_BIND = 1 << 12
-_MS_REC = 1 << 14
-_MS_SLAVE = 1 << 19
 _LOOPBACK_INDEX = 1
 _MAX_MESSAGE = 1 << 20
 
@@ -153,22 +147,18 @@ def _encode(message: object) -> bytes:
 
 def _isolate(root: str, own_network: bool) -> None:
     """Move this process into new namespaces and into ``root``. Without privileges, that takes a user namespace."""
-    libc = ctypes.CDLL(None, use_errno=True)
-
-    def check(result: int) -> None:
-        if result:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
     folder = os.getcwd()
     user = os.geteuid()
     group = os.getegid()
-    spaces = _CLONE_NEWNS | (_CLONE_NEWNET if own_network else 0)
-    if libc.unshare(spaces):
-        check(libc.unshare(spaces | _CLONE_NEWUSER))
+    spaces = syscalls.CLONE_NEWNS | (syscalls.CLONE_NEWNET if own_network else 0)
+    try:
+        syscalls.unshare(spaces)
+    except OSError:
+        syscalls.unshare(spaces | syscalls.CLONE_NEWUSER)
         for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
             Path("/proc/self", name).write_text(text)
-    check(libc.mount(b"", b"/", None, _MS_REC | _MS_SLAVE, None))  # the next mount must never show outside
-    check(libc.mount(b"/", os.fsencode(f"{root}/{_MACHINE}"), None, _MS_BIND | _MS_REC, None))
+    syscalls.make_rslave("/")  # the next mount must never show outside
+    syscalls.mount("/", f"{root}/{_MACHINE}", flags=syscalls.MS_BIND | syscalls.MS_REC)
     if own_network:
         with Rtnetlink() as netlink:
             netlink.set_up(_LOOPBACK_INDEX)

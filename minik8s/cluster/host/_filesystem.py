@@ -10,7 +10,6 @@ mount. Paths on a node are resolved only inside its namespace, where its symlink
 """
 
 import contextlib
-import ctypes
 import errno
 import os
 from collections.abc import Callable
@@ -39,21 +38,6 @@ _MASKED_IN_ETC = ("hostname", "hosts", "resolv.conf", "crictl.yaml", "default/ku
 #: Where the machine's root is while a node's mounts are made.
 _MACHINE = "/.machine"
 
-_CLONE_FS = 0x200
-_CLONE_NEWNS = 0x20000
-_MS_RDONLY = 1
-_MS_REMOUNT = 1 << 5
-_MS_BIND = 1 << 12
-_MS_REC = 1 << 14
-_MS_PRIVATE = 1 << 18
-_MS_SHARED = 1 << 20
-_OPEN_TREE = 428
-_TREE_CLONE = 1
-_MOVE_MOUNT = 429
-_EMPTY_PATH = 4
-_AT_FDCWD = -100
-_libc = ctypes.CDLL(None, use_errno=True)
-
 
 class Bind(NamedTuple):
     """Shows the machine's ``source``, a path without symlinks, at the node's ``target``."""
@@ -70,8 +54,8 @@ def directory_of(home: Home, node: str) -> Path:
 def enter(namespace: str) -> None:
     """Move this thread into the mount namespace of the node whose network namespace has this name."""
     with open(_PINS / namespace, "rb") as pin:
-        syscalls.unshare(_CLONE_FS)  # threads share their root directory otherwise
-        syscalls.setns(pin.fileno(), _CLONE_NEWNS)
+        syscalls.unshare(syscalls.CLONE_FS)  # threads share their root directory otherwise
+        syscalls.setns(pin.fileno(), syscalls.CLONE_NEWNS)
 
 
 def inside(namespace: str, work: Callable[[], _T]) -> _T:
@@ -110,7 +94,7 @@ def create(namespace: str, directory: Path, furnish: Callable[[], None]) -> None
         furnish()
         syscalls.unmount_lazily(_MACHINE)
         os.rmdir(_MACHINE)
-        _mount("", "/", flags=_MS_REC | _MS_SHARED)  # as systemd does; mountPropagation relies on it
+        _mount("", "/", flags=syscalls.MS_REC | syscalls.MS_SHARED)  # as systemd does; mountPropagation relies on it
         return os.open("/proc/thread-self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
 
     descriptor = _in_thread(build)
@@ -126,12 +110,12 @@ def refurnish(namespace: str, sources: list[str], furnish: Callable[[], None]) -
     def attach_and_furnish() -> None:
         mount_tmpfs(_MACHINE)
         try:
-            _mount("", _MACHINE, flags=_MS_PRIVATE)
+            _mount("", _MACHINE, flags=syscalls.MS_PRIVATE)
             for source, tree in trees.items():
                 target = _MACHINE + source
                 _make_mount_point(target, is_directory=os.path.isdir(tree))
-                _check(_libc.syscall(_MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), _EMPTY_PATH), "move_mount")
-                _mount("", target, flags=_MS_PRIVATE)
+                syscalls.move_mount(tree, target, action="move_mount")
+                _mount("", target, flags=syscalls.MS_PRIVATE)
             furnish()
         finally:
             syscalls.unmount_lazily(_MACHINE)
@@ -140,8 +124,7 @@ def refurnish(namespace: str, sources: list[str], furnish: Callable[[], None]) -
     with contextlib.ExitStack() as stack:
         trees = {}
         for source in sorted(set(sources)):
-            trees[source] = _libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(source), _TREE_CLONE | os.O_CLOEXEC)
-            _check(min(trees[source], 0), f"open_tree {source}")
+            trees[source] = syscalls.open_tree(source, recursive=False, action=f"open_tree {source}")
             stack.callback(os.close, trees[source])
         inside(namespace, attach_and_furnish)
 
@@ -163,7 +146,7 @@ def bind(mount: Bind) -> None:
 def alias(source: str, target: str, *, shared: bool = False) -> None:
     """Show the node's directory ``source`` at ``target`` too. ``shared`` includes what is mounted below it later."""
     if shared:
-        _mount("", source, flags=_MS_SHARED)
+        _mount("", source, flags=syscalls.MS_SHARED)
     _bind(source, target, readonly=False)
 
 
@@ -210,13 +193,13 @@ def _make_directory(path: Path, mode: int) -> None:
 
 def _pivot(root: Path) -> None:
     """Move this thread into a new mount namespace whose root is ``root``, with the machine's below it."""
-    _check(_libc.unshare(_CLONE_NEWNS), "create a mount namespace")
+    syscalls.unshare(syscalls.CLONE_NEWNS, action="create a mount namespace")
     os.umask(0o022)
-    _mount("", "/", flags=_MS_REC | _MS_PRIVATE)
-    _mount(str(root), str(root), flags=_MS_BIND)
+    _mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
+    _mount(str(root), str(root), flags=syscalls.MS_BIND)
     os.chdir(root)
     os.makedirs(f".{_MACHINE}", exist_ok=True)
-    _check(_libc.pivot_root(b".", f".{_MACHINE}".encode()), "pivot_root")
+    syscalls.pivot_root(".", f".{_MACHINE}")
 
 
 def _mount_layer(name: str, layer: str) -> None:
@@ -258,14 +241,14 @@ def _make_mount_point(target: str, *, is_directory: bool) -> None:
 def _bind(source: str, target: str, *, readonly: bool) -> None:
     _make_mount_point(target, is_directory=os.path.isdir(source))
     # A remount does not reach submounts, so a read-only mount leaves them out.
-    _mount(source, target, flags=_MS_BIND if readonly else _MS_BIND | _MS_REC)
+    _mount(source, target, flags=syscalls.MS_BIND if readonly else syscalls.MS_BIND | syscalls.MS_REC)
     if readonly:
         _remount_readonly(target)
 
 
 def _remount_readonly(path: str) -> None:
     kept = os.statvfs(path).f_flag & (os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC)  # a user may not drop them
-    _mount("", path, flags=_MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
+    _mount("", path, flags=syscalls.MS_REMOUNT | syscalls.MS_BIND | syscalls.MS_RDONLY | kept)
 
 
 def _pin(descriptor: int, namespace: str) -> None:
@@ -274,9 +257,9 @@ def _pin(descriptor: int, namespace: str) -> None:
     pin = _PINS / namespace
     pin.touch(0)
     # The kernel refuses to mount a mount namespace where that would propagate.
-    _mount(str(pin), str(pin), flags=_MS_BIND)
-    _mount("", str(pin), flags=_MS_PRIVATE)
-    _mount(f"/proc/self/fd/{descriptor}", str(pin), flags=_MS_BIND)
+    _mount(str(pin), str(pin), flags=syscalls.MS_BIND)
+    _mount("", str(pin), flags=syscalls.MS_PRIVATE)
+    _mount(f"/proc/self/fd/{descriptor}", str(pin), flags=syscalls.MS_BIND)
 
 
 def _in_thread(work: Callable[[], _T]) -> _T:
@@ -285,11 +268,4 @@ def _in_thread(work: Callable[[], _T]) -> _T:
 
 
 def _mount(source: str, target: str, kind: str = "", *, flags: int = 0, options: str = "") -> None:
-    paths = map(os.fsencode, (source, target, kind))
-    _check(_libc.mount(*paths, ctypes.c_ulong(flags), options.encode() or None), f"mount {target}")
-
-
-def _check(result: int, action: str) -> None:
-    if result != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{action}: {os.strerror(number)}")
+    syscalls.mount(source, target, kind, flags=flags, options=options, action=f"mount {target}")

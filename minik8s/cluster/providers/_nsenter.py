@@ -22,7 +22,6 @@ _DROPPED_VARIABLES = (*MACHINE_VARIABLES, "MK8S_HOME", "MK8S_COMMAND", *_CRI_VAR
 _CANNOT_RUN = 126
 _NOT_FOUND = 127
 _MAX_SOCKET_PATH = 107
-_CLONE_NEWUTS = 0x04000000
 
 
 def run(spec: Spec, home: Home, node: str, command: list[str], pins: dict[str, str]) -> int:
@@ -72,7 +71,7 @@ def _enter(namespaces: dict[str, str], node: str, folder: str) -> None:
         if "user" in descriptors:
             rootless.raise_ambient_capabilities()
         if descriptors and "uts" not in descriptors:  # for hostname, and so for the prompt
-            syscalls.unshare(_CLONE_NEWUTS)
+            syscalls.unshare(syscalls.CLONE_NEWUTS)
             socket.sethostname(node)
         if "mnt" in descriptors and os.access(folder, os.X_OK):  # it was entered at its root
             os.chdir(folder)

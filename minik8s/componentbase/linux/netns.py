@@ -1,27 +1,22 @@
 """Creates and enters network namespaces. Each thread has its own, and a socket stays where it was created."""
 
-import ctypes
 import errno
 import fcntl
 import os
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from minik8s.componentbase.linux import syscalls
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor
 
-_CLONE_NEWNET = 0x40000000
 _NS_GET_USERNS = 0xB701
 _NEEDED_CAPABILITIES = 1 << 12 | 1 << 21  # CAP_NET_ADMIN, CAP_SYS_ADMIN
-_MS_BIND = 1 << 12
-_MS_REC = 1 << 14
-_MS_SHARED = 1 << 20
-_MNT_DETACH = 2
 _CURRENT = "/proc/thread-self/ns/net"
-_libc = ctypes.CDLL(None, use_errno=True)
 _machine: "Executor | None" = None
 
 
@@ -38,9 +33,7 @@ def enter(path: str) -> None:
 
 def enter_open(descriptor: int) -> None:
     """Move this thread into the network namespace that ``descriptor`` refers to."""
-    if _libc.setns(descriptor, _CLONE_NEWNET) != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number))
+    syscalls.setns(descriptor, syscalls.CLONE_NEWNET)
 
 
 @contextmanager
@@ -83,30 +76,27 @@ def machine_network() -> "Executor | None":
     return _machine
 
 
-def _check(result: int, action: str) -> None:
-    if result != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{action}: {os.strerror(number)}")
-
-
 def enter_new(path: Path) -> None:
     """Move this thread into a new network namespace, and bind-mount it at ``path`` so that it outlives the thread."""
     path.touch(0)
-    _check(_libc.unshare(_CLONE_NEWNET), "create a network namespace")
-    _check(_libc.mount(_CURRENT.encode(), bytes(path), None, _MS_BIND, None), f"mount {path}")
+    syscalls.unshare(syscalls.CLONE_NEWNET, action="create a network namespace")
+    syscalls.mount(_CURRENT, str(path), flags=syscalls.MS_BIND, action=f"mount {path}")
 
 
 def create(path: Path) -> None:
     """Create a named network namespace, compatible with ``ip netns add``."""
     path.parent.mkdir(mode=0o755, exist_ok=True)
-    folder = bytes(path.parent)
+    folder = str(path.parent)
     lock = os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
         # The folder must be a shared mount, or copies in other mount namespaces would keep deleted namespaces alive.
-        if _libc.mount(b"", folder, None, _MS_SHARED | _MS_REC, None) != 0 and ctypes.get_errno() == errno.EINVAL:
-            _check(_libc.mount(folder, folder, None, _MS_BIND | _MS_REC, None), f"mount {path.parent}")
-            _check(_libc.mount(b"", folder, None, _MS_SHARED | _MS_REC, None), f"share {path.parent}")
+        try:
+            syscalls.mount("", folder, flags=syscalls.MS_SHARED | syscalls.MS_REC)
+        except OSError as error:
+            if error.errno == errno.EINVAL:  # it is no mount point yet
+                syscalls.mount(folder, folder, flags=syscalls.MS_BIND | syscalls.MS_REC, action=f"mount {folder}")
+                syscalls.mount("", folder, flags=syscalls.MS_SHARED | syscalls.MS_REC, action=f"share {folder}")
     finally:
         os.close(lock)
     with _restored():
@@ -115,7 +105,8 @@ def create(path: Path) -> None:
 
 def delete(path: Path) -> None:
     """Remove the name of a network namespace, as ``ip netns delete`` does. It need not exist."""
-    _libc.umount2(bytes(path), _MNT_DETACH)  # if a mount stays, unlink reports it
+    with suppress(OSError):  # if a mount stays, unlink reports it
+        syscalls.unmount_lazily(str(path))
     path.unlink(missing_ok=True)
 
 

@@ -3,11 +3,28 @@
 CPython wraps a call only if the headers it was compiled against declare it. conda's and uv's builds target old C
 libraries, so they lack these although the running kernel (5.3 or newer) has them. Use this module instead of ``os``,
 ``signal`` and ``fcntl``: each function uses the interpreter's wrapper if there is one, and ctypes otherwise. Errors
-are the same OSError subclasses either way.
+are the same OSError subclasses either way. Where a function takes an ``action``, an error's text begins with it.
+
+The native runtime's shims cannot import minik8s, so they have their own :mod:`kubelet.cri.shim.syscalls`.
 """
 
 import os
+from functools import cache
+from typing import Any
 
+CLONE_FS = 0x200
+CLONE_NEWNS = 0x20000
+CLONE_NEWUTS = 0x04000000
+CLONE_NEWUSER = 0x10000000
+CLONE_NEWNET = 0x40000000
+MS_RDONLY = 1
+MS_REMOUNT = 1 << 5
+MS_BIND = 1 << 12
+MS_REC = 1 << 14
+MS_PRIVATE = 1 << 18
+MS_SLAVE = 1 << 19
+MS_SHARED = 1 << 20
+UMOUNT_NOFOLLOW = 8
 MFD_CLOEXEC = 1
 MFD_ALLOW_SEALING = 2
 F_ADD_SEALS = 1033
@@ -16,8 +33,6 @@ F_SEAL_SEAL = 1
 F_SEAL_SHRINK = 2
 F_SEAL_GROW = 4
 F_SEAL_WRITE = 8
-CLONE_NEWNS = 0x20000
-CLONE_NEWNET = 0x40000000
 _OPEN_TREE = 428
 _MOVE_MOUNT = 429
 _AT_FDCWD = -100
@@ -25,8 +40,6 @@ _AT_RECURSIVE = 0x8000
 _OPEN_TREE_CLONE = 1
 _MOVE_MOUNT_F_EMPTY_PATH = 4
 _MOVE_MOUNT_T_SYMLINKS = 0x10
-_MS_REC = 1 << 14
-_MS_SLAVE = 1 << 19
 _MNT_DETACH = 2
 
 # Calls added since Linux 5.1 have the same number on every architecture that we run on.
@@ -81,40 +94,57 @@ def setns(descriptor: int, kind: int = 0) -> None:
     _call("setns", descriptor, kind)
 
 
-def unshare(flags: int) -> None:
+def unshare(flags: int, *, action: str = "") -> None:
     """Give this thread new namespaces, or its own copy of what else the ``CLONE_*`` flags name."""
-    _call("unshare", flags)
+    _call("unshare", flags, action=action)
+
+
+def mount(source: str, target: str, kind: str = "", *, flags: int = 0, options: str = "", action: str = "") -> None:
+    """Mount a file system of this ``kind``, or do what the ``MS_*`` flags say."""
+    _call("mount", *map(os.fsencode, (source, target, kind)), flags, options.encode() or 0, action=action)
 
 
 def make_rslave(path: str) -> None:
     """Keep new mounts at and below ``path`` from reaching other mount namespaces."""
-    _call("mount", 0, os.fsencode(path), 0, _MS_REC | _MS_SLAVE, 0)
+    mount("", path, flags=MS_REC | MS_SLAVE)
 
 
-def open_tree(path: str) -> int:
-    """Clone the mounts at and below ``path``, and return a descriptor for :func:`move_mount`."""
-    return _call("syscall", _OPEN_TREE, _AT_FDCWD, os.fsencode(path), _OPEN_TREE_CLONE | _AT_RECURSIVE | os.O_CLOEXEC)
+def unmount_lazily(path: str, flags: int = 0) -> None:
+    """Detach the mount at ``path``, even if it is in use."""
+    _call("umount2", os.fsencode(path), _MNT_DETACH | flags)
 
 
-def move_mount(tree: int, target: str) -> None:
+def open_tree(path: str, *, recursive: bool = True, action: str = "") -> int:
+    """Clone the mount at ``path``, and if ``recursive`` those below. Return a descriptor for :func:`move_mount`."""
+    flags = _OPEN_TREE_CLONE | os.O_CLOEXEC | (_AT_RECURSIVE if recursive else 0)
+    return _call("syscall", _OPEN_TREE, _AT_FDCWD, os.fsencode(path), flags, action=action)
+
+
+def move_mount(tree: int, target: str, *, action: str = "") -> None:
     """Attach the mounts of :func:`open_tree` at ``target``, following symlinks."""
     flags = _MOVE_MOUNT_F_EMPTY_PATH | _MOVE_MOUNT_T_SYMLINKS
-    _call("syscall", _MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), flags)
+    _call("syscall", _MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), flags, action=action)
 
 
-def unmount_lazily(path: str) -> None:
-    """Detach the mount at ``path``, even if it is in use."""
-    _call("umount2", os.fsencode(path), _MNT_DETACH)
+def pivot_root(new: str, old: str) -> None:
+    _call("pivot_root", os.fsencode(new), os.fsencode(old), action="pivot_root")
 
 
-def _call(function: str, *arguments: int | bytes) -> int:
-    """Call a function of the C library that returns -1 and sets errno on failure."""
+@cache
+def _libc() -> Any:
     import ctypes  # most interpreters never get here, and short commands start faster without it
+
+    return ctypes.CDLL(None, use_errno=True)
+
+
+def _call(function: str, *arguments: int | bytes, action: str = "") -> int:
+    """Call a function of the C library that returns -1 and sets errno on failure."""
+    import ctypes  # as in _libc
 
     # syscall(2) reads each argument as a long; ctypes would pass an int and leave the upper half undefined.
     words = [ctypes.c_long(argument) if isinstance(argument, int) else argument for argument in arguments]
-    result: int = getattr(ctypes.CDLL(None, use_errno=True), function)(*words)
+    result: int = getattr(_libc(), function)(*words)
     if result < 0:
         number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number))
+        raise OSError(number, f"{action}: {os.strerror(number)}" if action else os.strerror(number))
     return result

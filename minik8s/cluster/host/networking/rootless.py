@@ -22,7 +22,7 @@ import subprocess
 import sys
 import traceback
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from ipaddress import ip_network
 from pathlib import Path
 from typing import TypeVar
@@ -34,7 +34,7 @@ from minik8s.cluster.planning.fullplan import _HOST_PATH, EGRESS_PORT
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
-from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux import netns, syscalls
 from minik8s.componentbase.linux import nftables as nft
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
 
@@ -51,18 +51,6 @@ _DNS_PORT = 53
 T = TypeVar("T")
 _is_inside = False
 
-_CLONE_NEWNS = 0x20000
-_CLONE_NEWUSER = 0x10000000
-_MS_REC = 1 << 14
-_MS_SLAVE = 1 << 19
-#: System calls with the same numbers on every architecture.
-_SYS_OPEN_TREE = 428
-_SYS_MOVE_MOUNT = 429
-_AT_FDCWD = -100
-_OPEN_TREE_CLONE = 1
-_AT_RECURSIVE = 0x8000
-_OPEN_TREE_CLOEXEC = 0x80000
-_MOVE_MOUNT_F_EMPTY_PATH = 4
 _SUBORDINATE_IDS = (1 << 16) - 1
 _PR_CAP_AMBIENT = 47
 _PR_CAP_AMBIENT_RAISE = 2
@@ -238,8 +226,9 @@ def _enter(home: Home) -> None:
 def _join(pid: int) -> None:
     user_namespace = os.open(f"/proc/{pid}/ns/user", os.O_RDONLY)
     mount_namespace = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
-    for descriptor, flag in ((user_namespace, _CLONE_NEWUSER), (mount_namespace, _CLONE_NEWNS)):
-        _check("enter the cluster's namespaces", _libc.setns(descriptor, flag))
+    for descriptor, flag in ((user_namespace, syscalls.CLONE_NEWUSER), (mount_namespace, syscalls.CLONE_NEWNS)):
+        with _trying("enter the cluster's namespaces"):
+            syscalls.setns(descriptor, flag)
         os.close(descriptor)
     raise_ambient_capabilities()
 
@@ -253,29 +242,29 @@ def _create_namespaces() -> None:
     user = os.geteuid()
     group = os.getegid()
     mapper = _start_id_mapper(user, group)
-    _check("make a user namespace", _libc.unshare(_CLONE_NEWUSER | _CLONE_NEWNS))
+    with _trying("make a user namespace"):
+        syscalls.unshare(syscalls.CLONE_NEWUSER | syscalls.CLONE_NEWNS)
     if mapper:
         mapper.communicate(b"\n")
     if mapper is None or mapper.returncode:  # map only our own ids, which needs no helper
         for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
             Path("/proc/self", name).write_text(text)
     raise_ambient_capabilities()
-    _check("mount", _libc.mount(b"", b"/", None, _MS_REC | _MS_SLAVE, None))
+    with _trying("mount"):
+        syscalls.make_rslave("/")
     _mount_private_run()
     _run_in_fork(_create_host_network)
 
 
 def _mount_private_run() -> None:
     """Mount a tmpfs on ``/run``, with the machine's ``/run`` in ``/run/.host`` and links to its entries."""
-    user = os.geteuid()
-    group = os.getegid()
-    host = _libc.syscall(_SYS_OPEN_TREE, _AT_FDCWD, b"/run", _OPEN_TREE_CLONE | _AT_RECURSIVE | _OPEN_TREE_CLOEXEC)
-    _check("copy a mount", min(host, 0))
-    _check("mount a tmpfs", _libc.mount(b"tmpfs", b"/run", b"tmpfs", 0, f"mode=755,uid={user},gid={group}".encode()))
+    with _trying("copy a mount"):
+        host = syscalls.open_tree("/run")
+    with _trying("mount a tmpfs"):
+        syscalls.mount("tmpfs", "/run", "tmpfs", options=f"mode=755,uid={os.geteuid()},gid={os.getegid()}")
     os.mkdir("/run/.host")
-    _check(
-        "move a mount", _libc.syscall(_SYS_MOVE_MOUNT, host, b"", _AT_FDCWD, b"/run/.host", _MOVE_MOUNT_F_EMPTY_PATH)
-    )
+    with _trying("move a mount"):
+        syscalls.move_mount(host, "/run/.host")
     os.close(host)
     for name in {*os.listdir("/run/.host")} - {"netns", "xtables.lock", "mk8s-subnets", "mk8s-nodes"}:
         os.symlink(f".host/{name}", f"/run/{name}")
@@ -337,12 +326,23 @@ def raise_ambient_capabilities() -> None:
 
 def _check(action: str, result: int) -> None:
     """Raise RootlessUnavailable if the C library call for ``action`` has returned an error."""
-    if result == 0:
-        return
-    number = ctypes.get_errno()
+    if result != 0:
+        raise _unavailable(action, ctypes.get_errno())
+
+
+@contextlib.contextmanager
+def _trying(action: str) -> Iterator[None]:
+    """Raise RootlessUnavailable if the block's system call fails."""
+    try:
+        yield
+    except OSError as error:
+        raise _unavailable(action, error.errno or 0) from None
+
+
+def _unavailable(action: str, number: int) -> RootlessUnavailable:
     reached_namespace_limit = number == errno.ENOSPC
     reason = "see /proc/sys/user" if reached_namespace_limit else os.strerror(number)
-    raise RootlessUnavailable(_forbidden(reason, action))
+    return RootlessUnavailable(_forbidden(reason, action))
 
 
 def _create_host_network() -> None:
