@@ -28,7 +28,7 @@ _PYTHON = (sys.executable, "-P", "-m")
 
 def main(argv: list[str]) -> int:
     """Write the scripts for the mode that the flags select, and print their directory."""
-    parser = parser_for("envtest", bin_dir=Path, faults=_seed, **_faultflags.READERS)
+    parser = parser_for("envtest", {"bin_dir": Path, "faults": _seed, **_faultflags.READERS})
     options: EnvtestOptions = parser.parse_args(argv)
     _faultflags.check(parser, options)
     mode = "controllers" if options.controllers else "apiserver"

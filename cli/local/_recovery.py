@@ -60,7 +60,7 @@ def delete(argv: list[str]) -> int:
 
 
 def _run(command: Callable[[Any], None], name: str, argv: list[str]) -> int:
-    options = parser_for(name, file=Path).parse_args(argv)
+    options = parser_for(name, {"file": Path}).parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)  # so that partial files are removed
     if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
         signal.signal(signal.SIGHUP, interrupt)

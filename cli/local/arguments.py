@@ -38,9 +38,12 @@ def seconds(text: str) -> float:
 _READER_OF_PLACEHOLDER: dict[str, Reader] = {"N": int, "PORT": int, "DURATION": seconds}
 
 
-def parser_for(name: str, *, exclusive: Container[str] = (), **readers: Reader) -> argparse.ArgumentParser:
+def parser_for(
+    name: str, readers: dict[str, Reader] | None = None, exclusive: Container[str] = ()
+) -> argparse.ArgumentParser:
     """Return the parser of the named command. The other arguments are those of :func:`add_flags`."""
     command = COMMANDS[name]
+    readers = readers or {}
     parser_type = Parser if command.flag_error_code == 1 else HelpParser
     usage = f"mk8s {name} {command.usage}" if command.usage else None
     parser = parser_type(f"mk8s {name}", usage, command.description, allow_abbrev=False)

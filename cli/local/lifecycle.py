@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 def up(argv: list[str]) -> int:
     """Run ``mk8s up``."""
-    parser = parser_for("up", **CLUSTER_READERS)
+    parser = parser_for("up", CLUSTER_READERS)
     options: UpFlags = parser.parse_args(argv)
     check_cluster_flags(parser, options)
     # An `up` that is terminated, or whose terminal closes, cleans up just like an interrupted one.

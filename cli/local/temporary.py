@@ -31,7 +31,7 @@ _LISTED_FAULTS = 60
 
 def main(argv: list[str]) -> int:
     """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to stderr."""
-    parser = parser_for("with", faults=int, **lifecycle.CLUSTER_READERS, **_faultflags.READERS)
+    parser = parser_for("with", {"faults": int, **lifecycle.CLUSTER_READERS, **_faultflags.READERS})
     parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
     dash = argv.index("--") if "--" in argv else len(argv)
     command = argv[dash + 1 :]
