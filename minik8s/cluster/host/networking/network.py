@@ -148,12 +148,18 @@ def clash(subnet: str, routes: list[tuple[Route, str]]) -> str:
 
 
 def recover_subnets(spec: Spec) -> None:
-    """Set the subnet and the IP families of a cluster whose spec is lost from the routes of its bridge."""
+    """Set the networks and the IP families of a cluster whose spec is lost from the routes of its bridge."""
     with configuring() as netlink:
         bridge = index_of(netlink, spec.bridge)
         for route in netlink.routes():
             if route.index == bridge and route.gateway is None:
                 spec.settings["subnet"] = str(ip_network((route.network.network_address, 16), strict=False))
+        routes = netlink.routes(all_kinds=True)
+        to_nodes = [route.network for route in routes if route.index == bridge]
+        for route in routes:
+            is_other_range = route.protocol == edge.PROTOCOL and str(route.network) != spec.subnet
+            if is_other_range and any(map(route.network.overlaps, to_nodes)):
+                spec.settings["pod-subnet"] = str(route.network)
         spec.settings["dual"] = any(str(route.network) == spec.node_network6 for route in netlink.routes(6))
 
 

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from minik8s.cluster.host.networking import network
+from minik8s.cluster.host.networking import edge, network
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route
+from minik8s.componentbase.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route
 
 pytestmark = pytest.mark.linux
 
@@ -35,6 +35,15 @@ def test_a_slot_is_free_without_a_reservation_a_foreign_bridge_or_a_foreign_rout
     netlink.routes.return_value = [route("0.0.0.0/0", 4), route("10.64.0.0/24", 1), route("10.67.5.0/24", 4)]
     assert network.free_slots({4}, "/ours")[:3] == [0, 2, 5]
     assert [slot for slot in range(4) if network.is_taken(Spec("demo", slot=slot), "/ours")] == [1]
+
+
+def test_chosen_pod_range_of_a_lost_spec_is_found_by_its_routes(netlink):
+    ranges = ("10.244.0.0/16", "10.64.0.0/16", "10.9.0.0/16")
+    unassigned = [Route(ip_network(cidr), None, 0, edge.PROTOCOL, UNREACHABLE) for cidr in ranges]
+    netlink.routes.return_value = [route("10.64.0.0/24", 1), route("10.244.0.0/24", 1, "10.64.0.11"), *unassigned]
+    spec = Spec("demo")
+    network.recover_subnets(spec)
+    assert spec.networks == ["10.64.0.0/16", "10.244.0.0/16"]
 
 
 def test_only_pod_routes_that_differ_are_written(netlink):
