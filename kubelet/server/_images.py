@@ -2,6 +2,7 @@
 
 Like ``exec``, it needs access to this node's ``proxy`` subresource, which no node's credential has. A loaded archive
 leaves the file ``archives/ID`` in the image store. That is empty, or with ``keep=true`` a copy to pass on.
+A GET with the archive's ``size`` fails if it would not fit.
 """
 
 import asyncio
@@ -14,7 +15,7 @@ from typing import BinaryIO
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 
-from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.host import diskspace, statefile, system
 from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.options import Options
 from minik8s.kubelet.server.lookup import RequestError
@@ -41,6 +42,10 @@ class ArchiveLoader:
         if request.method != "POST":
             if file.exists() and (not keep or file.stat().st_size):
                 return PlainTextResponse("loaded")
+            size = request.query_params.get("size", "")
+            copies = 2 if keep else 1  # its layers take at least as much as the archive
+            if size.isdecimal() and (shortage := diskspace.shortage(file.parent, copies * int(size))):
+                raise RequestError(507, f"the image does not fit: {shortage}")
             return PlainTextResponse("loading" if archive in self._loading else "missing")
         self._loading.append(archive)
         try:

@@ -3,10 +3,13 @@
 A ConfigMap lists the archives, and every control plane keeps a copy of each. ``mk8s image`` sends a new archive to the
 Ready nodes, and the control planes' host agents send it to the others. Both go through the API server's proxy to the
 kubelets (:mod:`kubelet.server._images`). No two archives have an image name in common, so their order does not matter.
+An archive goes when its image is replaced or removed, or when no workload has named it for a week.
 """
 
 import asyncio
 import logging
+import os
+import re
 import time
 from collections.abc import AsyncIterator, Collection, Iterable
 from dataclasses import dataclass
@@ -34,6 +37,18 @@ _STATUS_TIMEOUT = 10.0
 #: Seconds until a failed copy is tried again. They double with each failure.
 _FIRST_RETRY = 5.0
 _LAST_RETRY = 600.0
+#: Seconds between two looks at the images that workloads name, and for which an archive outlives its last mention.
+_EXPIRY_PERIOD = 3600.0
+_UNUSED_SECONDS = 7 * 86_400.0
+_WORKLOADS = (
+    *(f"/api/v1/{plural}" for plural in ("pods", "replicationcontrollers", "podtemplates")),
+    *(f"/apis/apps/v1/{plural}" for plural in ("deployments", "replicasets", "statefulsets", "daemonsets")),
+    "/apis/apps/v1/controllerrevisions",
+    "/apis/batch/v1/jobs",
+    "/apis/batch/v1/cronjobs",
+)
+#: The image of a container or a volume in JSON, without its registry, namespace and digest.
+_SHORT_IMAGE = re.compile(r'"(?:image|reference)":\s*"(?:[^"@]*/)?([^"@/]+)')
 
 
 @dataclass(frozen=True)
@@ -98,6 +113,24 @@ async def prune(client: Client, home: Home) -> list[Archive]:
     return [archives[file.name] for file in files if file.name in archives and file.stat().st_size]
 
 
+async def _expire(client: Client, home: Home, archives: list[Archive]) -> None:
+    """Take the archives off the list that no workload has named for a week. A file's mtime says when one last did.
+
+    Only the last part of a name is compared, and a reference without a tag matches every tag, so a doubt keeps it.
+    """
+    named = set()
+    for path in _WORKLOADS:
+        named.update(_SHORT_IMAGE.findall((await client.request("GET", path)).content.decode()))
+    for archive in archives:
+        file = folder(home) / archive.id
+        short_names = {name.partition("@")[0].rpartition("/")[2] for name in archive.names}
+        if named & {*short_names, *(name.partition(":")[0] for name in short_names)}:
+            os.utime(file)
+        elif time.time() - file.stat().st_mtime > _UNUSED_SECONDS:
+            await client.resource("v1", "configmaps").patch(NAME, {"data": {archive.id: None}}, _NAMESPACE)
+            log.info("no workload has named %s for a week: no further machine gets it", ", ".join(archive.names))
+
+
 def other_nodes(spec: Spec, nodes: Iterable[meta.Object]) -> list[meta.Object]:
     return [node for node in nodes if meta.name(node) not in spec.node_names and hollow.LABEL not in meta.labels(node)]
 
@@ -116,13 +149,16 @@ async def send(client: Client, node: str, archive: Archive, file: Path, *, keep:
 
     server = urlsplit(client.config.server)
     location = httpstream.Location(server.hostname or "", server.port or 443, client.config.ssl_context())
-    headers = [("Host", location.authority), ("Content-Length", str(file.stat().st_size))]
+    size = file.stat().st_size
+    url = _url(node, archive, keep=keep)
+    headers = [("Host", location.authority), ("Content-Length", str(size))]
     try:
+        await client.request("GET", f"{url}&size={size}", timeout=_STATUS_TIMEOUT)  # fails if it does not fit
         with file.open("rb") as stream:
             async with asyncio.timeout(_TIMEOUT):
-                response = await httpstream.send(location, "POST", _url(node, archive, keep=keep), headers, chunks())
+                response = await httpstream.send(location, "POST", url, headers, chunks())
                 body = b"".join([piece async for piece in response.body()])
-    except (httpstream.HttpError, TimeoutError) as error:
+    except (httpstream.HttpError, ApiError, TransportError, TimeoutError) as error:
         raise ClusterError(str(error) or "timed out") from None
     if response.status != 200:
         raise ClusterError(f"{response.status} {body.decode(errors='replace').strip()!r}")
@@ -144,11 +180,15 @@ class Distributor:
         self._confirmed: set[tuple[str, str, bool]] = set()
         #: For each copy that failed, the last delay and the time of the next try.
         self._retries: dict[tuple[str, str, bool], tuple[float, float]] = {}
+        self._expiry_due = 0.0
 
     async def sync(self, spec: Spec) -> None:
         archives = await prune(self._client, self._home)
         if not archives:
             return
+        if time.monotonic() >= self._expiry_due:
+            self._expiry_due = time.monotonic() + _EXPIRY_PERIOD
+            await _expire(self._client, self._home, archives)
         keeping = await keepers(self._client)
         wanted = {
             (node["metadata"]["uid"], archive.id, meta.name(node) in keeping): (meta.name(node), archive)

@@ -20,6 +20,8 @@ _PARALLEL = 4
 
 async def share(home: Home, spec: Spec, archive: Archive, file: Path) -> int:
     """List and keep an archive, and send it to the Ready nodes. Return an exit code, which is 1 if one failed."""
+    if shortage := diskspace.shortage(sharedimages.folder(home), file.stat().st_size):
+        raise ClusterError(f"only this machine has the image, since its archive does not fit: {shortage}")
     async with _admin(home) as client:
         try:
             nodes = sharedimages.other_nodes(spec, (await client.resource("v1", "nodes").list())["items"])

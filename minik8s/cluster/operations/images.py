@@ -15,8 +15,10 @@ from typing import IO
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import diskspace
 
 ENGINES = ("docker", "podman")
 
@@ -83,7 +85,7 @@ def _run_and_share(home: Home, spec: Spec, arguments: tuple[str, ...], stdin: in
 
     verb, *flags, source = arguments
     command = (f"--record={record.name}", verb, *flags)
-    with tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
+    with failure.explained(home), tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
         file = Path(source if os.path.isfile(source) and source != "/dev/stdin" else copy.name)
         if verb == "build":
             code = _run_here(home, (*command, source), None)
@@ -91,6 +93,8 @@ def _run_and_share(home: Home, spec: Spec, arguments: tuple[str, ...], stdin: in
         else:
             if file == Path(copy.name):
                 _spool(source, stdin, copy)
+            if shortage := diskspace.shortage(home.path / "nodes", 2 * file.stat().st_size):
+                raise ClusterError(f"nothing was loaded, since the image and its archive do not fit: {shortage}")
             code = _run_here(home, (*command, str(file)), None)
         if code:
             return code

@@ -7,6 +7,8 @@ from typing import NamedTuple
 #: With fewer free bytes than this, a disk counts as full.
 _FULL_BELOW = 1 << 20
 _MEGABYTE = 10**6
+#: What a large write must leave free, so that a store on the same disk keeps running.
+_RESERVE = 100 * _MEGABYTE
 
 
 class Disk(NamedTuple):
@@ -42,6 +44,14 @@ def containing(path: Path) -> Disk | None:
 def is_full(path: Path) -> bool:
     disk = containing(path)
     return disk is not None and disk.is_full
+
+
+def shortage(folder: Path, size: int) -> str:
+    """Return a message if ``size`` more bytes in ``folder`` would all but fill its disk, and otherwise nothing."""
+    disk = containing(folder)
+    if disk is None or not disk.size or disk.free >= size + _RESERVE:
+        return ""
+    return f"it needs {(size + _RESERVE) / _MEGABYTE:.0f} MB free in {folder} ({disk}): free some"
 
 
 def no_space(folder: Path) -> str:

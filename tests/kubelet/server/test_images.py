@@ -57,6 +57,12 @@ async def test_only_a_node_that_is_to_keep_an_archive_has_a_copy(loader: Archive
     assert await ask(loader, "keep=true") == "loaded"
 
 
+async def test_an_archive_that_would_fill_the_disk_is_refused_before_it_is_sent(loader: ArchiveLoader) -> None:
+    assert await ask(loader, "size=1") == "missing"
+    with pytest.raises(RequestError, match=r"does not fit: it needs 2000000100 MB free in .*archives \(disk /"):
+        await ask(loader, f"keep=true&size={10**15}")
+
+
 @pytest.mark.parametrize(("archive", "code"), [("ab", 422), ("..", 400)])
 async def test_a_refused_archive_leaves_no_record(loader: ArchiveLoader, home: Home, archive: str, code: int) -> None:
     with pytest.raises(RequestError) as refusal:
