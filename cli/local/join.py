@@ -123,13 +123,12 @@ def _create(options: TokenCreateOptions) -> None:
     secret = tokens.secret(token, ttl, options.description, time.time())
 
     if options.wireguard or spec.settings.get("wireguard"):
-        warning = asyncio.run(tokens.check_wireguard(home, spec, for_control_plane=options.control_plane))
-        if warning:
+        flags = {"for_control_plane": options.control_plane, "will_switch": options.wireguard}
+        if warning := asyncio.run(tokens.check_wireguard(home, spec, **flags)):
             print(f"warning: {warning}", file=sys.stderr)
 
-    has_joined = "joined" in spec.settings  # then it is open to others already
-    settings: Settings = {} if has_joined else {"machines": True}
-    if options.control_plane and not has_joined:
+    settings: Settings = {} if spec.admits_machines else {"machines": True}
+    if options.control_plane and not spec.admits_control_planes:
         settings["store"] = tokens.address(spec)
     if options.wireguard:
         wireguard.require()
@@ -144,6 +143,9 @@ def _create(options: TokenCreateOptions) -> None:
     if key and machine.members(spec):  # a store's only member has had no reason to know its address
         asyncio.run(store.update_peer_urls(home, machine.view(spec), machine.address(spec)))
     asyncio.run(tokens.create(home, spec, secret, key))
+    if options.wireguard and (nodes := asyncio.run(tokens.switch_to_wireguard(home, spec))):
+        done = f"each is done once it has an address in {spec.subnet}: mk8s get nodes -o wide"
+        print(f"asked {', '.join(nodes)} to switch to WireGuard; {done}", file=sys.stderr)
     if options.print_join_command:
         pin = discovery.pin(x509.load_pem_x509_certificate((home.pki / "ca.crt").read_bytes()))
         control_plane_flags = f" --control-plane --certificate-key {key}" if key else ""

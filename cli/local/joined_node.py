@@ -26,7 +26,7 @@ _JOINED_TIMEOUT = 300.0
 
 
 def has_joined(home: Home) -> bool:
-    return home.exists() and "joined" in Spec.load(home).settings
+    return home.exists() and Spec.load(home).host_is_node
 
 
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
@@ -72,7 +72,7 @@ def leave(home: Home, *, purge: bool = False) -> bool:
         return False
     spec = Spec.load(home)
     may_have_peers = "store" in spec.settings or {"machines", "store-elsewhere"} <= spec.settings.keys()
-    if "joined" not in spec.settings and not (purge and may_have_peers):
+    if not spec.host_is_node and not (purge and may_have_peers):
         return False
     import asyncio
 
@@ -81,7 +81,7 @@ def leave(home: Home, *, purge: bool = False) -> bool:
     from minik8s.cluster.planning import machine
 
     try:
-        with joinedhost.api_reachable(spec, home) if "joined" in spec.settings else contextlib.nullcontext():
+        with joinedhost.api_reachable(spec, home) if spec.host_is_node else contextlib.nullcontext():
             if not machine.is_control_plane(spec):
                 asyncio.run(joining.check_reachable(home))
                 _drain(home, spec)

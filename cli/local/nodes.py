@@ -73,7 +73,7 @@ def _copy(home: Home, options: NodeCpOptions) -> int:
 def _remove(home: Home, options: NodeRemoveOptions) -> int:
     """Drain a node and remove it. An unreachable node of another machine is only deleted from the API."""
     provider = provider_of(home)
-    if "joined" not in provider.spec.settings:
+    if not provider.spec.host_is_node:
         provider.require_resizable()
     elif machine.is_control_plane(provider.spec):
         provider.require_running()

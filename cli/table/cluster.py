@@ -346,7 +346,7 @@ node-role.kubernetes.io/control-plane:NoSchedule
         --ttl=None <DURATION>: token lifetime (default: 24h; 0: unlimited)
         --description='': note on the token's purpose
         --control-plane=false: for a control plane machine; valid for two hours by default
-        --wireguard=false: use WireGuard between this machine and those that join from now on, which may then be \
+        --wireguard=false: use WireGuard between all machines, also those that have joined; workers may then be \
 behind NAT
         --print-join-command=false: print the full mk8s join command
         """,

@@ -37,13 +37,32 @@ def test_pod_traffic_between_all_hosts_works_and_is_encrypted(
     machines: tuple[Lan, list[OnLan]],
 ) -> None:
     lan, (first, *others) = machines
-    before, join = [machine.traces() for machine in others], join_command(first, "--wireguard")
-    for machine in others:
-        machine.mk8s(*join, "--name", machine.name, "--node-name", machine.name)
-        assert (machine.home.pki / "wireguard.key").stat().st_mode & 0o777 == 0o600
-
+    before = [machine.traces() for machine in others]
     names = {"first": "node-1", "near": "near", "next": "next", "home": "home"}
+
+    def join(command: list[str], machine: OnLan) -> None:
+        machine.mk8s(*command, "--name", machine.name, "--node-name", machine.name)
+
+    def address_of(name: str) -> str:
+        return first.get("node", name)["status"]["addresses"][0]["address"]
+
+    # Two machines join without WireGuard, and switch to it while their pods run.
+    command = join_command(first)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(partial(join, command), others[:2]))
     first.apply(*(pod_on(node, name) for name, node in names.items()), *map(node_port_service, names))
+    for name in ("near", "next"):
+        first.kubectl("rollout", "status", f"deployment/{name}", "--timeout=60s", timeout=90)
+        eventually(lambda name=name: wireguard.TOOLS in first.get("node", name)["metadata"]["annotations"], "has wg")
+    containers = ("get", "pods", "-l", "app in (near,next)", "-o=jsonpath={..containerID} {..podIP}")
+    running = first.kubectl(*containers)
+    join(join_command(first, "--wireguard"), others[2])
+    for machine in others:
+        eventually(lambda name=machine.name: address_of(name).startswith(first.spec.prefix), "it has switched", 120)
+        eventually(machine.healthy, f"{machine.name} is healthy", 120, interval=1)
+        assert (machine.home.pki / "wireguard.key").stat().st_mode & 0o777 == 0o600
+    assert first.kubectl(*containers) == running
+
     for name in names:
         first.kubectl("rollout", "status", f"deployment/{name}", "--timeout=60s", timeout=90)
         # Also shows that the API server reaches the kubelet. The file exceeds one packet, so the tunnel's MTU must be
@@ -57,7 +76,7 @@ def test_pod_traffic_between_all_hosts_works_and_is_encrypted(
 
     with lan.overheard("near") as near, lan.overheard("home") as home:
         for caller, called in permutations(names, 2):
-            eventually(partial(hears, caller, called), f"{caller} hears {called}", 30)
+            eventually(partial(hears, caller, called), f"{caller} hears {called}", 60)
     for heard in (near, home):
         assert sum(map(len, heard)) > 6 * 300_000
         assert not any(SAID.encode() in packet for packet in heard)

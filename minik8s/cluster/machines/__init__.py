@@ -1,9 +1,9 @@
 """Clusters of several hosts: ``mk8s token``, ``mk8s join`` and routing between the hosts' pods. Upstream: ``kubeadm
 join``.
 
-The *first host* is the one on which ``mk8s up`` created the cluster; the others are *joined hosts*. Its nodes are in
-network namespaces, and it holds the gateway while it runs. Every control plane has the same settings and authority.
-Read in this order:
+The *first host* is the one on which ``mk8s up`` created the cluster; the others are *joined hosts*. They differ
+in layout, which :attr:`Spec.host_is_node` names. Every control plane has the same settings and authority. Read in this
+order:
 
 - :mod:`.tokens`: bootstrap tokens and the objects that allow joining
 - :mod:`.discovery`: finding the cluster and verifying its CA

@@ -1,13 +1,17 @@
 """The host agent's loops that follow the cluster's settings, announce a control plane, and pass its images on."""
 
 import asyncio
+import copy
+import datetime
 import logging
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import NoReturn
 
+from minik8s.apimachinery import podnetworks
 from minik8s.cluster import ClusterError
-from minik8s.cluster.machines import controlplanes, joinedhost, sharedimages, sharedsettings, tokens
+from minik8s.cluster.machines import controlplanes, joinedhost, sharedimages, sharedsettings, tokens, wireguard
 from minik8s.cluster.planning import federation, machine
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -50,12 +54,44 @@ async def run(home: Home, client: Client, nodes: Informer) -> None:
 
     loops = [
         _repeat(follow, home, "cannot follow the cluster's settings"),
+        _repeat(partial(_follow_wireguard, home, client, nodes), home, "cannot switch to WireGuard"),
         _repeat(announce, home, "cannot announce this control plane"),
     ]
     if machine.is_control_plane(Spec.load(home)):
         loops.append(_follow_federation(home, client))
         loops.append(_repeat(sharedimages.Distributor(home, client, nodes).sync, home, "cannot pass images on"))
     await first_failure(*loops)
+
+
+async def _follow_wireguard(home: Home, client: Client, nodes: Informer, spec: Spec) -> None:
+    """Move this machine's node to its WireGuard address once the cluster asks for that, and learn a late hub's key.
+
+    The pods keep running, and keep their addresses.
+    """
+    if not (spec.host_is_node and spec.settings.get("wireguard")):
+        return
+    current = spec.settings["joined"].get("wireguard")
+    pod_cidr = podnetworks.claimed(nodes.get(machine.name(spec)) or {})
+    if not pod_cidr or (current and current["key"]):
+        return
+    config = await _network(client)
+    wanted = wireguard.spoke_settings(config, pod_cidr)
+    if wanted == current or not (current or wireguard.FOR_ALL in config):
+        return
+    await asyncio.to_thread(wireguard.require)
+    switched = copy.deepcopy(spec)
+    switched.settings["joined"]["wireguard"] = wanted
+    await joinedhost.renew_certificates(switched, home, datetime.datetime.now(datetime.UTC))
+
+    def restart() -> None:
+        with home.locked(_give_way):
+            if Spec.load(home) == spec:
+                wireguard.public_key(home)
+                wireguard.start(switched, home)
+                joinedhost.reload(switched, home)
+                log.info("this machine uses WireGuard, and its node has the address %s", wanted["address"])
+
+    await asyncio.to_thread(restart)
 
 
 async def _follow_federation(home: Home, client: Client) -> None:
@@ -90,10 +126,10 @@ async def _repeat(step: Callable[[Spec], Awaitable[None]], home: Home, complaint
         except _Locked:
             pass
         except (ClusterError, ApiError, TransportError, OSError) as error:
-            if str(error) != logged:
-                log.error("%s: %s", complaint, error)
-            logged = str(error)
             is_transient = isinstance(error, sharedsettings.StoreUnavailable | ApiError | TransportError)
+            if str(error) != logged:
+                log.log(logging.WARNING if is_transient else logging.ERROR, "%s: %s", complaint, error)
+            logged = str(error)
             period = _PERIOD if is_transient else _REFUSAL_PERIOD
         await asyncio.sleep(period)
 

@@ -2,7 +2,7 @@
 
     python -m minik8s.cluster.machines --home FOLDER
 
-On every host it maintains the routes to the others, and follows the cluster's settings. On joined hosts it renews the
+On every host it maintains the routes to the others, and follows the cluster's settings. On workers it renews the
 certificates. On every control plane it also approves workers' CSRs and deletes the Nodes of hosts that leave. That
 needs no leader: all reach the same decision, and a second write changes nothing.
 """
@@ -22,7 +22,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import _following, controlplanes, joinedhost, routing, storepeers
 from minik8s.cluster.machines.hostnetwork import HostNetwork
-from minik8s.cluster.planning import joined, machine
+from minik8s.cluster.planning import machine
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
@@ -64,7 +64,7 @@ async def run(options: Options) -> int:
     try:
         async with Client(Config.load(str(home.own_kubeconfig))) as client:
             await client.wait_ready()
-            renewal = [_renew(home)] if "joined" in spec.settings else []
+            renewal = [] if machine.is_control_plane(spec) else [_renew(home)]
             await first_failure(_follow_nodes(home, spec, client, health), *renewal)
     finally:
         fence.cancel()
@@ -168,7 +168,7 @@ def local_names(spec: Spec) -> set[str]:
     return {*api_sans(spec), *spec.settings.get("hosts", ()), *addresses}
 
 
-# -- joined hosts --
+# -- workers --
 
 
 async def _renew(home: Home) -> None:
@@ -184,27 +184,7 @@ async def renew_certificates(home: Home, now: datetime.datetime) -> bool:
     """Renew this host's expiring certificates and return whether there were any. Components reload them on their next
     connection.
     """
-    from minik8s.cluster.certs import keyfiles
-    from minik8s.cluster.machines import csr
-
-    spec = Spec.load(home)
-    planned = joined.plan(spec, home)
-    if joined.is_control_plane(spec):
-        names = joinedhost.ensure_certificates(spec, home)
-    else:
-        expiring = [
-            request
-            for request in planned.certificates
-            if csr.needs_renewal(home.pki / f"{request.name}.crt", now)
-            or not keyfiles.is_pair(home.pki, request.name)
-            or not csr.has_names(home.pki / f"{request.name}.crt", request)
-        ]
-        names = [request.name for request in expiring]
-        async with Client(Config.load(str(home.own_kubeconfig)), user_agent="minik8s-keeper") as client:
-            for request in expiring:
-                await csr.request_certificate(client, request, Path(home.pki), spec.validity)
-    if not names:
-        return False
-    joinedhost.write_kubeconfigs(spec, home)
-    log.info("renewed %s", ", ".join(names))
-    return True
+    names = await joinedhost.renew_certificates(Spec.load(home), home, now)
+    if names:
+        log.info("renewed %s", ", ".join(names))
+    return bool(names)

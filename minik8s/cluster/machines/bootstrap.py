@@ -204,7 +204,7 @@ async def _load_network_config(spec: Spec, home: Home, client: Client) -> dict[s
             f"the cluster's network {subnet} is already in use on this machine, perhaps by another cluster"
         )
     spec.settings["joined"].update({"pods": str(pods), "dns": config["dns"]})
-    if "wireguard" in config:
+    if "wireguard" in config or wireguard.FOR_ALL in config:
         await _configure_wireguard(spec, home, client, config)
     return config
 
@@ -215,13 +215,7 @@ async def _configure_wireguard(spec: Spec, home: Home, client: Client, config: d
     annotations = wireguard.node_annotations(home, spec.settings["joined"]["first"])
     [node] = spec.node_names
     pod_cidr = await _register_node(client, node, {key: value for key, value in annotations.items() if value})
-    hub = wireguard.parse_hub(config)
-    spec.settings["joined"]["wireguard"] = {
-        "key": hub["key"],
-        "port": hub["port"],
-        "network": str(pod_cidr),
-        "address": str(pod_cidr[1]),
-    }
+    spec.settings["joined"]["wireguard"] = wireguard.spoke_settings(config, pod_cidr)
 
 
 async def _register_node(client: Client, node: str, annotations: dict[str, str]) -> IPv4Network:

@@ -44,7 +44,7 @@ def own(spec: Spec) -> ControlPlane:
     host = address or next(iter(spec.settings.get("hosts", ())), spec.host_address)
     members = dict(zip(machine.members(spec), machine.store_urls(spec, host), strict=False))
     server = machine.view(spec).api_url(host=host)
-    return ControlPlane(machine.name(spec), address, server, spec.node_names, "joined" not in spec.settings, members)
+    return ControlPlane(machine.name(spec), address, server, spec.node_names, not spec.host_is_node, members)
 
 
 def parse(config_map: dict[str, Any] | None) -> list[ControlPlane]:

@@ -2,17 +2,17 @@
 
 One control plane *holds the gateway*: it runs the ingress controller and the cloud provider, and relays for machines
 behind NAT. The control planes elect it through a Lease, and the winner names itself in an annotation of the list of
-control planes, which nodes can read. The *origin*, the machine that created the cluster, takes the Lease whenever it
-runs: its nodes have the gateway's address on their own link, and earlier releases know no other holder.
+control planes, which nodes can read. The *origin*, the one whose nodes are behind the cluster's bridge, takes the Lease
+whenever it runs: the gateway's address is on that bridge, so its nodes would not look for it elsewhere.
 """
 
 import asyncio
 import contextlib
 import logging
+import shutil
 import socket
 import time
 from ipaddress import IPv4Network
-from typing import Any
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery import podnetworks
@@ -101,7 +101,7 @@ class HostNetwork:
     async def _sync(self, spec: Spec) -> None:
         self._write_servers(spec)
         nodes = self._nodes.list()
-        topology = await self._topology(spec) if "joined" in spec.settings else None
+        topology = await self._topology(spec) if spec.host_is_node else None
         desired = routing.for_joined_host(spec, nodes, topology) if topology else routing.for_first_host(spec, nodes)
         if desired is None:
             self._applied = None
@@ -111,9 +111,8 @@ class HostNetwork:
                 self._needs_services.set()
                 await self._services.wait_synced()
             desired = publishing.with_rules(desired, spec, self._services.list(), nodes)
-        annotations: dict[str, str | None] = {MACHINE_ADDRESS: machine.address(spec) or None}
-        is_new = any(annotation(node, MACHINE_ADDRESS) != machine.address(spec) for node in self._own_nodes(spec))
-        if desired == self._applied and not is_new:
+        annotations = {MACHINE_ADDRESS: machine.address(spec) or None, wireguard.TOOLS: shutil.which("wg") and "true"}
+        if desired == self._applied and not self._nodes_without(spec, annotations):
             return
         problems = await asyncio.to_thread(self._apply, spec, desired, topology)
         if topology and desired.encrypted:
@@ -122,13 +121,14 @@ class HostNetwork:
                 problems.append("another node now has this machine's pod CIDR: run mk8s down, then join again")
         self._applied = desired
         self._report(problems)
-        for node in self._own_nodes(spec):  # after the routes, since the others now send to this host directly
-            if any(annotation(node, key) != (value or "") for key, value in annotations.items()):
-                patch = {"metadata": {"annotations": annotations}}
-                await self._client.resource("v1", "nodes").patch(node["metadata"]["name"], patch)
+        for name in self._nodes_without(spec, annotations):  # after the routes: the others now send here directly
+            await self._client.resource("v1", "nodes").patch(name, {"metadata": {"annotations": annotations}})
 
-    def _own_nodes(self, spec: Spec) -> list[dict[str, Any]]:
-        return [node for name in spec.node_names if (node := self._nodes.get(name))]
+    def _nodes_without(self, spec: Spec, annotations: dict[str, str | None]) -> list[str]:
+        """Return the names of this machine's Nodes whose annotations differ from these."""
+        wanted = {key: value or "" for key, value in annotations.items()}
+        nodes = {name: node for name in spec.node_names if (node := self._nodes.get(name))}
+        return [name for name, node in nodes.items() if wanted != {key: annotation(node, key) for key in wanted}]
 
     def _apply(self, spec: Spec, desired: routing.RoutingState, topology: Topology | None) -> list[str]:
         problems = routing.apply(spec, desired)
@@ -163,7 +163,10 @@ class HostNetwork:
         seed = spec.settings["joined"]["first"]
         origin = next((plane for plane in planes if plane.bridged), None)
         known_addresses = {*(plane.address for plane in planes), *meshed(self._nodes.list()).values()}
-        if origin is None:
+        tunnel = spec.settings["joined"].get("wireguard")
+        if tunnel and not tunnel["key"]:  # the origin is gone, or has been off since the cluster uses WireGuard
+            address = ""
+        elif origin is None:
             address = seed if self._has_unlisted_origin(spec) else ""
         elif not origin.address or seed in known_addresses:
             address = origin.address or seed
@@ -172,8 +175,7 @@ class HostNetwork:
                 self._origin_addresses[origin.address] = await asyncio.to_thread(_origin_address, origin, seed)
             address = self._origin_addresses[origin.address]
         holders = [plane for plane in planes if plane.name == self._holder() and not plane.bridged]
-        uses_wireguard = "wireguard" in spec.settings["joined"]
-        sessions = await asyncio.to_thread(wireguard.check_sessions, spec) if uses_wireguard else frozenset[str]()
+        sessions = await asyncio.to_thread(wireguard.check_sessions, spec) if tunnel else frozenset[str]()
         return Topology(address, holders[0].name if holders else "", sessions)
 
     def _has_unlisted_origin(self, spec: Spec) -> bool:
@@ -190,7 +192,7 @@ class HostNetwork:
 
     async def _run_for_gateway(self, spec: Spec) -> None:
         name = machine.name(spec)
-        is_origin = "joined" not in spec.settings
+        is_origin = not spec.host_is_node
         await asyncio.gather(self._nodes.wait_synced(), self._planes.wait_synced())
         while not is_origin and self._has_unlisted_origin(spec):
             await asyncio.sleep(_POLL_PERIOD)

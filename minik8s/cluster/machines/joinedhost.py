@@ -1,6 +1,7 @@
 """The credentials of a host that joined a cluster, and the clean-up of its network."""
 
 import contextlib
+import datetime
 import socket
 import subprocess
 import sys
@@ -11,6 +12,7 @@ from pathlib import Path
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.joined import is_control_plane, local_view, plan
+from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
 
@@ -29,15 +31,42 @@ def ensure_certificates(spec: Spec, home: Home) -> list[str]:
     return pki.made
 
 
-def reload(spec: Spec, home: Home) -> None:
-    """Save a running host's spec, issue the certificates that it needs, and restart the processes that it changes."""
+async def renew_certificates(spec: Spec, home: Home, now: datetime.datetime) -> list[str]:
+    """Replace the certificates that expire soon, are damaged, or lack an address of ``spec``. Return their names."""
+    from minik8s.cluster.certs import credentials, keyfiles
+    from minik8s.cluster.machines import csr
+    from minik8s.kubeclient import Client, Config
+
+    if is_control_plane(spec):
+        return credentials.write(spec, home, plan(spec, home))
+    expiring = [
+        request
+        for request in plan(spec, home).certificates
+        if csr.needs_renewal(home.pki / f"{request.name}.crt", now)
+        or not keyfiles.is_pair(home.pki, request.name)
+        or not csr.has_names(home.pki / f"{request.name}.crt", request)
+    ]
+    if expiring:
+        async with Client(Config.load(str(home.own_kubeconfig)), user_agent="minik8s-keeper") as client:
+            for request in expiring:
+                await csr.request_certificate(client, request, home.pki, spec.validity)
+        write_kubeconfigs(spec, home)
+    return [request.name for request in expiring]
+
+
+def write_credentials(spec: Spec, home: Home) -> None:
+    """On any control plane, issue the certificates that ``spec`` needs, and write its kubeconfigs."""
     from minik8s.cluster.certs import credentials, remote_access
     from minik8s.cluster.planning.fullplan import full_plan
-    from minik8s.cluster.processes import control
 
     if machine.is_control_plane(spec):
         credentials.write(spec, home, full_plan(spec, home))
         remote_access.kubeconfig(home, spec)
+
+
+def reload(spec: Spec, home: Home) -> None:
+    """Save a running host's spec, issue the certificates that it needs, and restart the processes that it changes."""
+    write_credentials(spec, home)
     spec.save(home)
     control.ask_once(home, {"do": "reload"})
 
@@ -104,8 +133,6 @@ def write_kubeconfigs(spec: Spec, home: Home) -> None:
 @contextlib.contextmanager
 def api_reachable(spec: Spec, home: Home) -> Iterator[None]:
     """Run a stopped host's API load balancer during the block, since its kubeconfigs lead there."""
-    from minik8s.cluster.processes import control
-
     if API_BALANCER not in spec.ports or _accepts(spec.port(API_BALANCER)):
         yield
         return
@@ -128,7 +155,6 @@ def _accepts(port: int) -> bool:
 def clean_up(spec: Spec, home: Home) -> list[str]:
     """Remove the rules, routes and links that the stopped processes left in the host's network. Return any errors."""
     from minik8s.cluster.machines import routing
-    from minik8s.cluster.processes import control
 
     [proxy] = [process for process in plan(spec, home).processes if process.module == "minik8s.proxy"]
     command = [sys.executable, "-P", "-m", proxy.module, *proxy.flags, "--cleanup"]

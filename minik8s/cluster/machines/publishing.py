@@ -44,7 +44,7 @@ def with_rules(
         for protocol, port, target in forwards
         if (protocol, port) not in mapped
     )
-    if "joined" not in spec.settings:
+    if not spec.host_is_node:
         chains[MASQUERADE] = (f"-s {spec.subnet} {translated} -j MASQUERADE",)  # or a node would get the reply directly
         # With br_netfilter, conntrack would take a packet on its way from the gateway to a node for a new connection.
         chains[UNTRACKED] = (f"-i {spec.bridge} -d {pool} -j CT --notrack",)

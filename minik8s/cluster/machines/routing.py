@@ -21,7 +21,7 @@ from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import edge, gateway, network
 from minik8s.cluster.machines import _iproute, tunnels, wireguard
-from minik8s.cluster.machines.topology import Topology, meshed
+from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import GATEWAY
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 
@@ -91,23 +91,34 @@ def remote_nodes(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, IPv4A
 
 
 def check_wireguard(spec: Spec, nodes: Iterable[dict[str, Any]], *, has_several_planes: bool) -> str:
-    """Return a warning if a cluster that uses WireGuard, or is about to, has machines that joined without it.
+    """Return a warning if these Nodes of a cluster that uses WireGuard, or is about to, would stay without it.
 
     The two kinds meet only at the first host. Several control planes are there to outlive that, so with them this
     raises ClusterError rather than let such a mix begin.
     """
-    subnet = IPv4Network(spec.subnet)
-    addresses = {meta.name(node): internal_ip(node) for node in nodes if hollow.LABEL not in meta.labels(node)}
-    plain = ", ".join(name for name, ip in addresses.items() if ip and ip not in subnet)
+    plain = ", ".join(plain_nodes(spec, nodes))
     if not plain:
         return ""
     problem = (
-        f"these machines joined without WireGuard: {plain}. Their traffic with those that use it needs the machine "
-        "that created the cluster, and stops if that fails"
+        f"these machines stay without WireGuard: {plain}. Their traffic with the others needs the machine that created "
+        "the cluster. Install wireguard-tools on each, and this release of minik8s; then: mk8s token create --wireguard"
     )
     if has_several_planes and not spec.settings.get("wireguard"):
-        raise ClusterError(f"{problem}. Run mk8s down on each, repeat this command, and join them again")
-    return f"{problem}. To avoid that, run mk8s down on each, and join them again"
+        raise ClusterError(problem)
+    return problem
+
+
+def plain_nodes(spec: Spec, nodes: Iterable[dict[str, Any]]) -> list[str]:
+    """Return the names of the Nodes whose machines do not use WireGuard, except for this machine's bridged ones."""
+    names = []
+    for node in nodes:
+        ip = internal_ip(node)
+        if ip is None or hollow.LABEL in meta.labels(node) or annotation(node, wireguard.KEY):
+            continue
+        has_hub = meta.name(node) in spec.node_names or spec.settings.get("wireguard")
+        if not (has_hub and ip in IPv4Network(spec.subnet)):
+            names.append(meta.name(node))
+    return names
 
 
 def for_first_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState:
@@ -160,7 +171,7 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]], topology: Topology 
         for name in plain_hosts.keys() & granted.keys() & meshed(nodes).keys():
             routes[str(granted[name])] = str(plain_hosts[name])
         if topology.holder in plain_hosts:
-            routes |= dict.fromkeys(gateway.networks(spec), str(plain_hosts[topology.holder]))
+            routes |= dict.fromkeys(gateway.destinations(spec), str(plain_hosts[topology.holder]))
         sources = [f"-s {source}" for source in sorted({*(f"{ip}/32" for ip in mac_addresses), spec.subnet})]
 
     is_holder = topology.holder == node
@@ -203,7 +214,7 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
     forward_chain, input_chain = chains_of(spec)
     _ensure_chain("FORWARD", "", forward_chain, ways.rules)
     _sync_optional_chains(spec, ways.chains)
-    if "joined" in spec.settings:
+    if spec.host_is_node:
         with network.configuring() as netlink:
             rejections = [f"-o {link} -j REJECT" for link in edge.uplinks(netlink, SERVICE_CIDR)]
         _ensure_chain("OUTPUT", f"-d {SERVICE_CIDR} ", _output_chain(spec), rejections)
@@ -219,7 +230,7 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
         _ensure_chain("INPUT", f"-p udp -m udp --dport {tunnels.PORT} ", input_chain, tunnels.input_rules(routed_hosts))
     tunnels.ensure(spec, ways.end, routed_hosts)
     wanted = {cidr: machine for cidr, machine in ways.routes.items() if machine in (*is_routed, _UNREACHABLE)}
-    if "joined" in spec.settings:  # the kubelet adds the routes to the pods of hosts on the same link
+    if spec.host_is_node:  # the kubelet adds the routes to the pods of hosts on the same link
         pods = IPv4Network(spec.settings["joined"]["pods"])
         wanted = {
             cidr: via for cidr, via in wanted.items() if via in routed_hosts or not IPv4Network(cidr).subnet_of(pods)

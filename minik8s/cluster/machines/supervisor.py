@@ -6,15 +6,17 @@ gateway.
 
 import os
 import sys
+import time
 from collections.abc import Callable
 
+from minik8s.cluster.certs import credentials
 from minik8s.cluster.host.networking import gateway
 from minik8s.cluster.planning import joined
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import zygote
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.supervisor import Supervisor
+from minik8s.cluster.supervisor import Supervisor, log_line
 
 MODULE = "minik8s.cluster.machines.supervisor"
 
@@ -29,8 +31,12 @@ def planned(home: Home) -> tuple[list[Process], Callable[[], bool]]:
 def main(argv: list[str] | None = None) -> int:
     *resume, folder = sys.argv[1:] if argv is None else argv
     home = Home.at(folder)
-    os.environ[zygote.NODE_VARIABLE] = Spec.load(home).node_names[0]
-    return Supervisor(home, planned, ["-P", "-m", MODULE, "--resume", folder]).run(bool(resume))
+    spec = Spec.load(home)
+    os.environ[zygote.NODE_VARIABLE] = spec.node_names[0]
+    supervisor = Supervisor(home, planned, ["-P", "-m", MODULE, "--resume", folder])
+    if joined.is_control_plane(spec):
+        supervisor.chores[credentials.renewal_task(home, log_line)] = time.monotonic()
+    return supervisor.run(bool(resume))
 
 
 if __name__ == "__main__":

@@ -19,6 +19,7 @@ from minik8s.apimachinery import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import controlplanes, sharedsettings, uploadcerts, wireguard
+from minik8s.cluster.machines.topology import annotation
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
@@ -113,7 +114,7 @@ def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]
         network_config["slot"] = str(spec.slot)
     if "store" in spec.settings and spec.members:  # for control planes of 0.2.0
         network_config["store"] = machine.store_urls(spec, machine.address(spec))[0]
-    if spec.settings.get("wireguard") and "joined" not in spec.settings:
+    if spec.settings.get("wireguard") and not spec.host_is_node:
         network_config["wireguard"] = f"{wireguard.public_key(home)} {wireguard.port(spec)}"
     yield "v1", "configmaps", _config_map("kube-system", NETWORK, network_config)
     yield "v1", "configmaps", controlplanes.config_map(controlplanes.own(spec))
@@ -283,15 +284,28 @@ async def create(home: Home, spec: Spec, token_secret: dict[str, Any], certifica
             ) from None
 
 
-async def check_wireguard(home: Home, spec: Spec, *, for_control_plane: bool) -> str:
-    """Apply :func:`routing.check_wireguard` to the running cluster, before a token is created."""
+async def check_wireguard(home: Home, spec: Spec, *, for_control_plane: bool, will_switch: bool = False) -> str:
+    """Apply :func:`routing.check_wireguard` to the running cluster, before a token is created.
+
+    ``will_switch`` says that :func:`switch_to_wireguard` follows, so that only the machines without the tools count.
+    """
     from minik8s.cluster.machines import routing
 
     async with _admin(home) as client:
         nodes = (await client.resource("v1", "nodes").list())["items"]
         planes = await controlplanes.listed(client)
-    has_several_planes = for_control_plane or len(planes) > 1 or "joined" in spec.settings
-    return routing.check_wireguard(spec, nodes, has_several_planes=has_several_planes)
+    staying = [node for node in nodes if not (will_switch and annotation(node, wireguard.TOOLS))]
+    return routing.check_wireguard(spec, staying, has_several_planes=for_control_plane or len(planes) > 1)
+
+
+async def switch_to_wireguard(home: Home, spec: Spec) -> list[str]:
+    """Ask the machines that joined without WireGuard to use it. Return the nodes of those that have the tools."""
+    from minik8s.cluster.machines import routing
+
+    async with _admin(home) as client:
+        nodes = (await client.resource("v1", "nodes").list())["items"]
+        await _ensure(client, "v1", "configmaps", _config_map("kube-system", NETWORK, {wireguard.FOR_ALL: "true"}))
+    return routing.plain_nodes(spec, (node for node in nodes if annotation(node, wireguard.TOOLS)))
 
 
 async def listed(home: Home) -> list[dict[str, Any]]:

@@ -46,6 +46,10 @@ from minik8s.componentbase.host import statefile
 #: Node annotations: the host's public key, and its address for direct peers.
 KEY = "minik8s.io/wireguard-key"
 ADDRESS = "minik8s.io/wireguard-address"
+#: A Node's annotation that says that its machine has the command ``wg``.
+TOOLS = "minik8s.io/wireguard-tools"
+#: The network ConfigMap's key that makes the hosts without WireGuard switch to it. An upgrade never sets it.
+FOR_ALL = "wireguard-for-all"
 _KEY_FORMAT = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")
 #: The routing protocol number that marks our routes.
 _PROTOCOL = "96"
@@ -180,7 +184,7 @@ def spoke_interface(
     claims = Counter(annotation(node, KEY) for node in nodes)
     addresses = meshed(nodes)
     neighbours = _neighbours(nodes, hub_key)
-    relayed = set(gateway.networks(spec))
+    relayed = set(gateway.destinations(spec))
     for name, key in spokes.items():
         cidr = str(granted[name])
         if own_name in neighbours and name in neighbours:
@@ -226,6 +230,12 @@ def parse_hub(config: Mapping[str, Any]) -> dict[str, Any]:
     if not _KEY_FORMAT.fullmatch(key) or not number.isdecimal():
         raise ClusterError("the cluster's WireGuard configuration is invalid")
     return {"key": key, "port": int(number)}
+
+
+def spoke_settings(config: Mapping[str, Any], pod_cidr: IPv4Network) -> WireGuardSettings:
+    """Return a spoke's settings from the network ConfigMap's data. Until a hub has listed its key, that is empty."""
+    hub = parse_hub(config) if "wireguard" in config else {"key": "", "port": 0}
+    return {"key": hub["key"], "port": hub["port"], "network": str(pod_cidr), "address": str(pod_cidr[1])}
 
 
 def ensure(spec: Spec, home: Home, end: WireGuardInterface) -> None:
@@ -305,8 +315,7 @@ def _configuration(spec: Spec, home: Home, interface: WireGuardInterface) -> str
         lines += ["[Peer]", f"PublicKey = {key}", *(f"AllowedIPs = {cidr}" for cidr in sorted(networks))]
         if key in interface.dial:
             lines.append(f"Endpoint = {interface.dial[key]}")
-        if "joined" in spec.settings:
-            lines.append(f"PersistentKeepalive = {_KEEPALIVE}")
+        lines.append(f"PersistentKeepalive = {_KEEPALIVE}")
     return "\n".join([*lines, ""])
 
 

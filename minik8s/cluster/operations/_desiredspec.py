@@ -123,7 +123,7 @@ def _new_spec(name: str, options: UpOptions, netns_error: str) -> Spec:
 
 def _check_changes(name: str, options: UpOptions, stored: Spec, netns_error: str) -> None:
     """Raise ClusterError if the options, or this host, would change what is fixed when a cluster is created."""
-    if "joined" in stored.settings:
+    if stored.host_is_node:
         raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {name} resumes it")
     purge = f"take it down with its data: mk8s down --name {name} --purge"
     has_default_engine = stored.runtime == "docker" and not stored.endpoint

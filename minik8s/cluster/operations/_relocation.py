@@ -46,7 +46,7 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
         take_down(home, progress, purge=False)  # whatever still runs uses the former paths
     if spec:
         _detach(home, spec, former, progress, is_copy=is_copy)
-        if "joined" not in spec.settings:
+        if not spec.host_is_node:
             inventory.begin_relocation(home, former)
     inventory.record_location(home, durable=True)
 
@@ -125,12 +125,12 @@ def _adopt_unrecorded(home: Home, spec: Spec) -> None:
     """Prepare a directory of an earlier version, which may have been copied or moved without a trace."""
     spec.name = home.name
     is_stopped = not home.processes_recorded()
-    if is_stopped and "joined" not in spec.settings and any(home.path.glob("nodes/*/local-volumes/*")):
+    if is_stopped and not spec.host_is_node and any(home.path.glob("nodes/*/local-volumes/*")):
         inventory.begin_relocation(home)  # the volumes' stored paths show whether it was moved
 
 
 def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
-    if "joined" in spec.settings:
+    if spec.host_is_node:
         shared = "node of a cluster on another machine"
     elif not spec.members and "layout" not in spec.settings:
         shared = "external etcd"

@@ -68,7 +68,7 @@ class ClusterConfigFile:
         self._fill_settings(options)
         home = Home(options.name, options.parent)
         stored = Spec.load(home) if home.exists() else None
-        if stored and "joined" in stored.settings:  # only the settings of the whole cluster apply
+        if stored and stored.host_is_node:  # only the settings of the whole cluster apply
             return up(options, progress)
         options.settings |= podnetwork.settings(self._config, stored, progress.note)
         self._fill_nodes(options)

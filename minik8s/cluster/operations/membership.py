@@ -64,7 +64,7 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
         )
     nodes = {name: obj for name, obj in nodes.items() if hollow.LABEL not in meta.labels(obj)}
     provider = provider_of(home)
-    if node in provider.spec.node_names and "joined" in provider.spec.settings:
+    if node in provider.spec.node_names and provider.spec.host_is_node:
         raise ClusterError(f"{node} is this machine: mk8s down --name {home.name} takes it out of the cluster")
     if node in provider.spec.node_names and node in nodes:
         provider.require_removable(node)

@@ -96,7 +96,7 @@ async def collect(home: Home) -> Status:
     damage = _damaged_members(home, crashing) if crashing else []
     causes = damage + [str(lockout) for lockout in (await lockouts.find(provider) if is_api_reachable else ())]
     report.problems += causes if causes or full_disk else _crash_loops(provider, report)  # they also end components
-    if "machines" in spec.settings or "joined" in spec.settings:
+    if spec.admits_machines:
         await _add_machines(report, home, spec)
     if "upstream" in spec.settings:
         _add_upstream(report, spec)
@@ -171,11 +171,11 @@ def _faults(home: Home, report: Status) -> dict[str, str]:
 
 async def _nodes(provider: Provider, report: Status) -> list[NodeRow]:
     """List the real nodes, and count the hollow ones in the report. A failure becomes one of the report's problems."""
-    from minik8s.cluster.planning.machine import nodes_kubeconfig
+    from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
     spec = provider.spec
-    kubeconfig = nodes_kubeconfig(spec, provider.home) if "joined" in spec.settings else provider.kubeconfig
+    kubeconfig = provider.kubeconfig if is_control_plane(spec) else nodes_kubeconfig(spec, provider.home)
     try:
         async with Client(Config.load(str(kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
             node_list = await asyncio.wait_for(client.resource("v1", "nodes").list(), _TIMEOUT)

@@ -58,7 +58,7 @@ def up(options: UpOptions, progress: Progress) -> Result:
         if stored is None and not home.temporary:
             _refuse_to_hide_clone(home)
             _remove_predecessor(home, progress)
-        if stored and "joined" in stored.settings and options.settings:
+        if stored and stored.host_is_node and options.settings:
             from minik8s.cluster.operations import joining
 
             joining.reconfigure(home, stored, options, progress)

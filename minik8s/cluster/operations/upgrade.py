@@ -82,7 +82,7 @@ def kill_supervisor(home: Home) -> None:
 
 
 def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
-    if "joined" in spec.settings:
+    if spec.host_is_node:
         from minik8s.cluster.operations import joining
 
         joining.start(home, spec, progress, timeout, adopt_running=True)

@@ -21,7 +21,7 @@ WIREGUARD_PORT = 8483
 
 def add_to_plan(cluster_plan: Plan, spec: Spec, home: Home) -> None:
     """Add the add-ons as on-demand processes. On a joined control plane, they run while it holds the gateway."""
-    if "joined" in spec.settings:  # the gateway has the same addresses as on the machine that created the cluster
+    if spec.host_is_node:  # the gateway has the same addresses as on the machine that created the cluster
         spec = replace(spec, bridged=True)
     _add_credentials(cluster_plan, spec)
     if spec.has_addon("ingress"):
@@ -31,7 +31,7 @@ def add_to_plan(cluster_plan: Plan, spec: Spec, home: Home) -> None:
 
 def router_address(spec: Spec) -> str:
     """Return the host's address on the link to the gateway's namespace."""
-    return f"{spec.prefix}.0.2" if "joined" in spec.settings else spec.host_address
+    return f"{spec.prefix}.0.2" if spec.host_is_node else spec.host_address
 
 
 def pool(spec: Spec, number: int) -> str:
@@ -83,8 +83,7 @@ def _ingress_controller(spec: Spec, home: Home) -> Process:
 
 def _cloud_provider(spec: Spec, home: Home) -> Process:
     health_port = spec.ports.get("cloud", 10258)
-    is_joined = "joined" in spec.settings
-    routed = spec.bridged and not spec.rootless and not is_joined  # a joined host is a node, whose proxy balances
+    routed = spec.bridged and not spec.rootless and not spec.host_is_node  # which has a proxy to balance
     flags = flags_of(
         kubeconfig=home.kubeconfigs / "cloud",
         cloud_provider="local",
@@ -99,7 +98,7 @@ def _cloud_provider(spec: Spec, home: Home) -> Process:
         reserved = ",".join(map(str, sorted({*_MACHINE_PORTS, WIREGUARD_PORT + spec.slot, *spec.ports.values()})))
         networks = ",".join([*spec.networks, SERVICE_CIDR])
         flags += flags_of(publish_services="true", reserved_ports=reserved, cluster_networks=networks)
-    if is_joined:
+    if spec.host_is_node:
         flags += flags_of(manage_nodes="false")
     return _gateway_process(spec, "cloud", "minik8s.cloud", flags, health_port)
 

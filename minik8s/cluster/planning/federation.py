@@ -40,5 +40,5 @@ def add_to_plan(plan: Plan, spec: Spec, home: Home) -> None:
         secure_port=port,
     )
     readyz = f"http://{address}:{port}/readyz"
-    processes = plan.on_demand if "joined" in spec.settings else plan.processes
+    processes = plan.on_demand if spec.host_is_node else plan.processes
     processes.append(Process("federation", "minik8s.addons.federation", flags, REST, readyz))

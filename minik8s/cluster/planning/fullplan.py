@@ -26,7 +26,7 @@ def full_plan(spec: Spec, home: Home) -> Plan:
     This is :func:`planning.plan.plan` with the cluster's settings applied, plus the ingress controller and the cloud
     provider, which start on demand, and the federation add-on of a hub.
     """
-    if "joined" in spec.settings:
+    if spec.host_is_node:
         from minik8s.cluster.planning import joined
 
         return joined.plan(spec, home)

@@ -28,7 +28,7 @@ CLUSTER_SETTINGS = (
 
 
 def is_control_plane(spec: Spec) -> bool:
-    return "joined" not in spec.settings or joined.is_control_plane(spec)
+    return not spec.host_is_node or joined.is_control_plane(spec)
 
 
 def nodes_kubeconfig(spec: Spec, home: Home) -> Path:
@@ -38,7 +38,7 @@ def nodes_kubeconfig(spec: Spec, home: Home) -> Path:
 
 def view(spec: Spec) -> Spec:
     """Return the spec whose ``members``, ``api_url`` and addresses are those of this machine. Never save it."""
-    return joined.local_view(spec) if "joined" in spec.settings else spec
+    return joined.local_view(spec) if spec.host_is_node else spec
 
 
 def name(spec: Spec) -> str:
@@ -48,7 +48,7 @@ def name(spec: Spec) -> str:
 
 def address(spec: Spec) -> str:
     """Return the IPv4 address at which the other machines reach this one; empty if none is known."""
-    if "joined" in spec.settings:
+    if spec.host_is_node:
         return spec.settings["joined"]["address"]
     return spec.settings.get("store") or next(filter(ipv4, spec.settings.get("hosts", ())), "")
 

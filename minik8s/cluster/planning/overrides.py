@@ -36,7 +36,7 @@ def apply(plan: Plan, spec: Spec, home: Home) -> None:
     flags = dict(spec.settings.get("flags", {}))
     if spec.bridged and spec.iptables and spec.settings.get("proxy") == "nftables":
         flags["proxy"] = ["--proxy-mode=nftables", *flags.get("proxy", [])]
-    is_reachable = any(spec.settings.get(name) for name in ("hosts", "machines", "joined"))
+    is_reachable = spec.settings.get("hosts") or spec.admits_machines
     if is_reachable and any(process.name in spec.api_names for process in plan.processes):
         for module, needed in JOINABLE.items():
             flags[_COMPONENTS[module]] = [*needed, *flags.get(_COMPONENTS[module], [])]

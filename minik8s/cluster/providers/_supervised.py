@@ -163,7 +163,7 @@ class SupervisedProvider(Provider):
     # -- nodes --
 
     def require_resizable(self) -> None:
-        if "joined" in self.spec.settings:
+        if self.spec.host_is_node:
             raise ClusterError("a machine that joined has one node: to add another, join another machine")
         if not pidfile.running(self.home, "supervisor"):
             raise ClusterError(f"cluster {self.home.name} does not run: {self.start_command}")
@@ -219,17 +219,12 @@ class SupervisedProvider(Provider):
     # -- data --
 
     def members(self) -> dict[str, Member]:
-        from minik8s.cluster.planning import joined
+        from minik8s.cluster.planning import machine
 
         spec = self.spec
-        address = spec.settings.get("store", "127.0.0.1")
-        if "joined" in spec.settings:
-            if not joined.is_control_plane(spec):
-                return {}
-            address = spec.settings["joined"]["address"]
-            spec = joined.local_view(spec)
+        address = machine.address(spec) if spec.admits_control_planes else "127.0.0.1"
         members = {}
-        for name in spec.members:
+        for name in machine.members(spec):
             client_url = f"https://127.0.0.1:{spec.port(f'{name}/client')}"
             peer_url = f"https://{address}:{spec.port(f'{name}/peer')}"
             members[name] = Member(name, client_url, peer_url, self.home.etcd(name))

@@ -57,7 +57,7 @@ def _clean_up_host(home: Home, spec: Spec) -> list[str]:
         problems += network.remove(spec, str(home.path))
     problems += wait_for_pod_removal(removing)
 
-    if "joined" in spec.settings:
+    if spec.host_is_node:
         from minik8s.cluster.machines import joinedhost
 
         problems += joinedhost.clean_up(spec, home)

@@ -192,7 +192,7 @@ class Spec:
         """A description of the features that this cluster lacks on this host; empty if none."""
         if not system.LINUX:
             return "containers need Linux: the pods of hollow nodes run no program, and Services do not answer"
-        if self.bridged or "joined" in self.settings:  # a machine that has joined needs no bridge of the cluster
+        if self.bridged or self.host_is_node:
             losses = {"rootless": self.rootless_limitations, "without iptables": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
@@ -325,20 +325,29 @@ class Spec:
         return f"{self.prefix}.0.1" if self.bridged else "127.0.0.1"
 
     @property
+    def host_is_node(self) -> bool:
+        """Whether this machine is itself a node among several machines, as ``mk8s join`` lays it out.
+
+        Its kubelet and proxy then run in its own network namespace, and ``settings["joined"]`` has its addresses.
+        Otherwise its nodes are behind the cluster's bridge, where the gateway is too. This gives no machine authority.
+        """
+        return "joined" in self.settings
+
+    @property
     def admits_machines(self) -> bool:
         """Whether other machines may be part of the cluster: it has made a token, or this machine has joined it."""
-        return "machines" in self.settings or "joined" in self.settings
+        return "machines" in self.settings or self.host_is_node
 
     @property
     def admits_control_planes(self) -> bool:
         """Whether other control planes may be part of the cluster, and so reach this machine's store members."""
-        return "store" in self.settings or "joined" in self.settings
+        return "store" in self.settings or self.host_is_node
 
     @property
     def machine_address(self) -> str:
-        """The address at which pods reach the machine that created the cluster: ``host.minik8s.internal``."""
-        if "joined" in self.settings:
-            return self.settings["joined"]["first"]
+        """The address of ``host.minik8s.internal``. Among several machines, the gateway's holder has it."""
+        if self.host_is_node:
+            return f"{self.prefix}.0.1"
         return ROOTLESS_HOST_ADDRESS if self.rootless else self.host_address
 
     @property

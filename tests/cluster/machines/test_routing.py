@@ -105,7 +105,7 @@ def test_joined_hosts_route_directly_unless_the_other_runs_an_earlier_release() 
 def test_gateway_follows_its_holder_and_nothing_leads_to_a_removed_origin() -> None:
     spec = Spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
     found = for_joined_host(spec, NODES[1:], Topology(origin="", holder="further"))
-    gateway = dict.fromkeys(["10.64.0.10/32", "10.64.1.0/24", "10.64.2.0/24"], "192.168.1.3")
+    gateway = dict.fromkeys(["10.64.0.10/32", "10.64.1.0/24", "10.64.2.0/24", "10.64.0.1/32"], "192.168.1.3")
     assert found.routes == {"10.64.0.0/16": "", **gateway}
     assert "192.168.1.1" not in str(found)
 

@@ -50,7 +50,7 @@ def ingress_url(spec: Spec, home: Home) -> str:
     if not pidfile.running(home, "ingress"):
         return ""
     port = spec.ports.get("ingress/http", 80)
-    host = address(spec) if "joined" in spec.settings else spec.reached_at(GATEWAY)
+    host = address(spec) if spec.host_is_node else spec.reached_at(GATEWAY)
     return f"http://{host}/" if port == 80 else f"http://{host}:{port}/"
 
 
@@ -63,6 +63,11 @@ def networks(spec: Spec) -> list[str]:
     """Return the networks that move with the gateway: its own address, and the pools of load balancers and Gateways."""
     bridged = replace(spec, bridged=True)
     return [f"{address(spec)}/32", pool(bridged, _LOAD_BALANCER_POOL), pool(bridged, _GATEWAY_POOL)]
+
+
+def destinations(spec: Spec) -> list[str]:
+    """Return all that is routed to the gateway's holder: :func:`networks`, and ``host.minik8s.internal``."""
+    return [*networks(spec), f"{spec.machine_address}/32"]
 
 
 def namespace_path(spec: Spec) -> Path:
@@ -93,6 +98,7 @@ def hold(spec: Spec) -> None:
         ipv6.disable(link)
     router = router_address(spec)
     network.run(["ip", "addr", "replace", router, "peer", address(spec), "dev", link])
+    network.run(["ip", "addr", "replace", f"{spec.machine_address}/32", "dev", link])
     network.run(["ip", "link", "set", link, "up"])
     _, balancers, gateways = networks(spec)
     with network.configuring(spec.namespace(GATEWAY)) as netlink:
