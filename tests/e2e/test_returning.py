@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -133,7 +134,7 @@ def expire(file: Path, authority_key: Path) -> None:
     file.write_bytes(expired.public_bytes(serialization.Encoding.PEM))
 
 
-def test_a_worker_gets_images_and_keeps_its_volume_through_a_new_address_and_an_expiry(
+def test_a_worker_gets_images_and_keeps_its_volume_through_a_new_address_an_expiry_and_a_restore(
     machine: Callable[[str], OnLan], tmp_path: Path
 ) -> None:
     first, worker = map(machine, ("first", "second"))
@@ -149,6 +150,7 @@ def test_a_worker_gets_images_and_keeps_its_volume_through_a_new_address_and_an_
     mk8s(first, "image", "rm", "docker.io/library/other:1")
     assert len(archives(first)) == 1
     assert not archives(worker)
+    build(first, "unused:1", tmp_path)
 
     pki = worker.home.pki
     as_node = ("--cacert", f"{pki}/ca.crt", "--cert", f"{pki}/kubelet-worker.crt", "--key", f"{pki}/kubelet-worker.key")
@@ -164,6 +166,13 @@ def test_a_worker_gets_images_and_keeps_its_volume_through_a_new_address_and_an_
         eventually(lambda: first.kubectl("logs", "notes").split() == ["run"] * count, f"run {count}", 90, interval=0.5)
 
     await_runs(1)
+    for file in archives(first):
+        os.utime(file, (0, 0))
+    mk8s(first, "kill", "keeper")
+    eventually(lambda: len(archives(first)) == 1, "the archive that no workload names is gone", 60)
+    [listed] = first.get("configmap", sharedimages.NAME, "--namespace=kube-system")["data"].values()
+    assert "app:1" in listed
+
     worker.down("--keep-data")
     change_address(worker, "198.18.7.12")
     worker.up()
@@ -174,3 +183,13 @@ def test_a_worker_gets_images_and_keeps_its_volume_through_a_new_address_and_an_
     assert "certificate expired" in refusal(worker, "up")
     assert "node worker is Ready" in mk8s(worker, *join)
     await_runs(3)
+
+    backup = str(tmp_path / "first.tgz")
+    join_command(first, "--control-plane")
+    first.down()
+    mk8s(first, "backup", "save", backup)
+    change_address(first, "198.18.7.11")
+    mk8s(first, "backup", "restore", backup, "--replace")
+    assert "has new CAs" in first.up("--listen", first.address).stdout
+    assert "node worker is Ready" in mk8s(worker, *join_command(first))
+    await_runs(4)

@@ -20,12 +20,22 @@ _PATH = f"/api/v1/namespaces/{tokens.INFO_NAMESPACE}/configmaps/{tokens.INFO}"
 #: Limits on the untrusted response: bytes and seconds.
 _MAX_BYTES = 1 << 20
 _TIMEOUT = 10.0
+_RESTORED = "mk8s-restored-"
 
 
 def pin(certificate: x509.Certificate) -> str:
     """Return the hash of a CA's public key, as ``--discovery-token-ca-cert-hash`` takes it."""
     public = certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     return f"sha256:{hashlib.sha256(public).hexdigest()}"
+
+
+def lineage(certificate: x509.Certificate) -> str:
+    """Return the common name for the CA of a cluster that is restored from the one with this CA, at another address.
+
+    It is the same for a cluster and all its descendants. It guards against mistakes, and proves nothing.
+    """
+    names = [str(name.value) for name in certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]
+    return next((name for name in names if name.startswith(_RESTORED)), _RESTORED + pin(certificate)[-32:])
 
 
 def find(server: str, token: str, pins: Iterable[str]) -> bytes:

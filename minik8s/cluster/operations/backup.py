@@ -20,7 +20,7 @@ import orjson
 
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
-from minik8s.cluster.machines import storepeers
+from minik8s.cluster.machines import sharedsettings, storepeers
 from minik8s.cluster.operations import _archive, _datadirs, _flagfiles, _livestore, _localize, down, rejoin, repair
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
@@ -317,9 +317,16 @@ def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progres
     if others:
         progress.note("the restored store has only this machine's members: up refuses while another control plane runs")
     changes = _localize.without_other_planes(values, spec, staged)
-    if "joined" in spec.settings:
+    address = machine.address(spec)
+    is_elsewhere = not rejoin.is_local(address)
+    if is_elsewhere:
+        statefile.write(rejoin.saved_address_file(staged), address.encode())
+        changes[sharedsettings.KEY] = None  # a new CA could not decrypt it; the host agent stores this machine's copy
+        progress.note(f"to take the saved machine's place, give this one the address {address} before up")
+        progress.note("otherwise up makes it a separate cluster, with new CAs")
+    if spec.host_is_node:
         spec.settings["joined"].pop("store", None)
-    elif not rejoin.is_local(spec.settings["store"]):
+    elif is_elsewhere:
         del spec.settings["store"]
         return changes  # `up` relocates a store that has only local members
     return {**_localize.changes(values, spec, home, former, keys_in=staged), **changes}

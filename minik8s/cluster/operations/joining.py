@@ -17,7 +17,7 @@ from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import joinedhost, routing, wireguard
 from minik8s.cluster.operations import _relocation, _settings, rejoin
-from minik8s.cluster.planning import joined, machine
+from minik8s.cluster.planning import apibalancer, joined, machine
 from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.processes import control
@@ -92,7 +92,12 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
 
 
 def _join_again(home: Home, options: JoinOptions, progress: Progress) -> Spec:
-    """Give a worker of the same cluster new certificates and addresses. It keeps its name, settings and volumes."""
+    """Give a worker of the same cluster new certificates and addresses. It keeps its name, settings and volumes.
+
+    A cluster that was restored from a backup of the worker's counts as the same, although it may have another CA.
+    """
+    from cryptography import x509
+
     from minik8s.cluster.certs import keyfiles
     from minik8s.cluster.machines import bootstrap, discovery
     from minik8s.cluster.operations import down
@@ -101,18 +106,21 @@ def _join_again(home: Home, options: JoinOptions, progress: Progress) -> Spec:
     has_one = f"this machine has a cluster {options.name} already"
     refusal = f"{has_one}: choose another --name, or mk8s down --purge"
     trusted = keyfiles.read_certificate(home.pki / "ca.crt")
-    if "joined" not in spec.settings or trusted is None or discovery.pin(trusted) not in options.pins:
+    if not spec.host_is_node or trusted is None:
         raise ClusterError(refusal)
     if joined.is_control_plane(spec) or options.certificate_key:
         raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
-    _relocation.claim(home, spec, progress)
     server, first = _resolve_server(options.server)
-    authority = discovery.find(server, options.token, [discovery.pin(trusted)])
-    statefile.write(home.pki / "ca.crt", authority, mode=0o644)  # it may have been renewed, with the same key
+    authority = discovery.find(server, options.token, options.pins)
+    if discovery.lineage(x509.load_pem_x509_certificate(authority)) != discovery.lineage(trusted):
+        raise ClusterError(refusal)
+    _relocation.claim(home, spec, progress)
+    statefile.write(home.pki / "ca.crt", authority, mode=0o644)
     [node] = spec.node_names
     asyncio.run(bootstrap.renew_worker(home, spec, bootstrap.JoinTarget(server, first, node), options.token))
     progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
     down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
+    apibalancer.servers_file(home).unlink(missing_ok=True)  # those control planes may be another cluster's now
     start(home, spec, progress, options.timeout)
     return spec
 
@@ -170,9 +178,7 @@ def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
     home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
     child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)
     control.await_supervisor(home, child)
-    if joined.is_control_plane(spec):
-        joinedhost.ensure_certificates(spec, home)
-        joinedhost.write_kubeconfigs(spec, home)
+    joinedhost.write_credentials(spec, home)
     control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
 
 

@@ -1,11 +1,13 @@
 """The steps of ``up`` by which a machine returns to a cluster of several: its address may have changed, its
-certificate expired, or the store gone on without it.
+certificate expired, the store gone on without it, or it may have been restored from a backup.
 """
 
 import asyncio
 import contextlib
 import socket
+import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -18,6 +20,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import statefile
 
 
 @contextlib.contextmanager
@@ -26,12 +29,44 @@ def returning(home: Home, spec: Spec, progress: Progress) -> Iterator[None]:
     _datadirs.finish_rebuild(home)
     if not machine.is_control_plane(spec):
         _require_valid_certificate(home, spec)
-    if adopt_address(spec, progress) and "joined" in spec.settings:
+    if adopt_address(spec, progress) and spec.host_is_node:
         spec.save(home)
     learners = asyncio.run(_announce(home, spec, progress))
+    if (marker := saved_address_file(home)).exists():
+        if not is_local(address := marker.read_text()):
+            _replace_authorities(home, address, progress)
+        marker.unlink()
+        statefile.sync(home.pki)
     yield
     for store_url, peer_url in learners:
         progress.done(f"the store has {asyncio.run(store.promote(home, store_url, peer_url))} members")
+
+
+def saved_address_file(home: Home) -> Path:
+    """Return the file with the address of the control plane that was saved, from a restore elsewhere until ``up``."""
+    return home.pki / "saved-address"
+
+
+def _replace_authorities(home: Home, saved_address: str, progress: Progress) -> None:
+    """Make a restored cluster one that no machine or client of the saved cluster can take for its own. Repeatable.
+
+    The saved cluster's control planes may return, or be alive beyond a partition, and they never ask at this address.
+    """
+    from minik8s.cluster.certs import keyfiles
+    from minik8s.cluster.certs.certificates import Pki
+    from minik8s.cluster.machines import discovery
+
+    previous = keyfiles.read_certificate(home.pki / "ca.crt")
+    if previous is None:
+        raise ClusterError(f"{home.pki / 'ca.crt'} is missing or damaged: restore the backup again, with --replace")
+    home.own_kubeconfig.unlink(missing_ok=True)  # or the user's entries for the saved cluster would get the new CA
+    with tempfile.TemporaryDirectory(dir=home.pki) as folder:
+        for name, common_name in (("ca", discovery.lineage(previous)), ("etcd/ca", f"mk8s-{home.name}-etcd-ca")):
+            Pki(Path(folder)).authority(name, common_name)
+            for file in (f"{name}.key", f"{name}.crt"):
+                statefile.write(home.pki / file, Path(folder, file).read_bytes())
+    progress.done(f"this machine lacks the saved one's address, {saved_address}, so the cluster has new CAs")
+    progress.note("old kubeconfigs do not work here; to move a worker here with its volumes, repeat its join")
 
 
 def is_local(address: str) -> bool:
@@ -49,7 +84,7 @@ def adopt_address(spec: Spec, progress: Progress) -> bool:
     if not old or is_local(old):
         return False
     settings = spec.settings
-    if "joined" in settings:
+    if spec.host_is_node:
         new = _source_address(settings["joined"]["first"])
         settings["joined"]["address"] = new
     else:  # an address from --listen may be a router's or a load balancer's, so it is not dropped unasked

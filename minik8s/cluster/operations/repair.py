@@ -305,7 +305,7 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
 def _other_members(home: Home, spec: Spec) -> list[str]:
     """Return the client URLs of the members on other machines. An earlier release kept only the one that it joined."""
     record = storepeers.load(home)
-    joined_through = spec.settings["joined"].get("store") if "joined" in spec.settings else None
+    joined_through = spec.settings["joined"].get("store") if spec.host_is_node else None
     return [joined_through] if joined_through and record == storepeers.Record() else record.others
 
 
@@ -332,7 +332,7 @@ def _repair_through(home: Home, live: storepeers.View, progress: Progress) -> bo
 
 def _expose_members(home: Home, spec: Spec, progress: Progress) -> None:
     """Give this machine's members an address that the others can reach."""
-    if "joined" not in spec.settings:
+    if not spec.host_is_node:
         spec.settings["store"] = machine.address(spec)  # a restore on another machine has dropped it
     rejoin.adopt_address(spec, progress)
     if not machine.address(spec) or not rejoin.is_local(machine.address(spec)):
@@ -353,6 +353,7 @@ def _replace_through(home: Home, spec: Spec, live: storepeers.View, member: str,
         record = storepeers.record_of(live, list(store_members(home)))
         record.own[member] = str(identity["member"])
         storepeers.save(home, record)
+        rejoin.saved_address_file(home).unlink(missing_ok=True)  # a restored machine is part of the old cluster again
     if is_running:  # otherwise `up` does it
         asyncio.run(store.promote(home, live.url, peer_url))
     progress.done(f"replaced {member}" + (f"; its previous data is kept in {aside}" if aside else ""))
@@ -383,7 +384,7 @@ def _replace_members(home: Home, spec: Spec, report: Report, source: str, progre
         raise ClusterError("\n".join(problems(home, report)))
     if not source:
         _refuse_remote_members(home, spec, contents)
-    elif "joined" in spec.settings:
+    elif spec.host_is_node:
         spec.settings["joined"].pop("store", None)
         spec.settings["joined"]["votes"] = True
         spec.save(home)
