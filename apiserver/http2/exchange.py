@@ -62,6 +62,7 @@ class Exchange(Stream):
             log.exception("%s %s", scope["method"], scope["path"])
         finally:
             self.abort()
+            self._body.clear()
             self._lost_callbacks.clear()
             self.connection.on_request_end()
 
@@ -90,7 +91,8 @@ class Exchange(Stream):
             self._missing -= len(payload)
             if self._missing < 0 or (end and self._missing):
                 raise StreamFailed(self.id, ErrorCode.PROTOCOL_ERROR, "a body that differs from its content-length")
-        self._body += payload
+        if not self._final:  # else nobody would read it
+            self._body += payload
         self.remote_closed = end
         self.more_body = not end
         if size > len(payload):

@@ -63,6 +63,15 @@ async def test_an_unread_request_body_stops_at_the_window(served, peer):
     assert (answer.body, answer.reset) == (b"ok", ErrorCode.NO_ERROR)
 
 
+async def test_the_body_of_an_answered_request_is_not_kept(served, peer):
+    answer = peer.open("POST", "/bytes/70000", end=False, reading=False)
+    peer.h2.send_data(answer.id, b"before")
+    await peer.until(lambda: answer.body)
+    peer.h2.send_data(answer.id, b"after")
+    await peer.round_trip()
+    assert not served.connection.streams[answer.id]._body
+
+
 @pytest.mark.parametrize("path", ["/bytes/5000001", "/pieces/5000"])
 async def test_an_unread_response_holds_up_no_other_and_buffers_little(served, peer, path):
     stalled = peer.open("GET", path, reading=False)
