@@ -55,7 +55,7 @@ class App(FastAPI):
             middleware=filters(context, auditor),
             telemetry={"tracing": False, "metrics": False, "logs": False},
         )
-        self.router.default = NotFound(context)
+        self.router.default = NotFound(context)  # answers a path that no route matches
         self._context = context
         self._auditor = auditor
         self._tracing = LazyTracing(context, self._rebuild_filters)
@@ -68,6 +68,7 @@ class App(FastAPI):
         """Add the fault filter if the server was started for it, and return the routers that control it."""
         if not self._context.options.enable_fault_injection:
             return []
+        # Imported here, so that a server without fault injection starts sooner and stays smaller.
         from minik8s.apiserver.faults.filter import FaultFilter
         from minik8s.apiserver.faults.injector import Injector, Settings
         from minik8s.apiserver.routes import faults

@@ -1,4 +1,12 @@
-"""Bundles what the handlers need to serve one resource: its strategy, cache, store, codec and field managers."""
+"""Bundles what the handlers need to serve one resource: its strategy, cache, store, codec and field managers.
+
+The codec converts between an object, its stored value, and the JSON ``body`` that the watch cache keeps in an
+``Entry``. A *form* is what the client asked for: the plain object, a Table or only the metadata. A field manager
+records in ``managedFields`` who set each field. A converter exists only if this version is not the stored one.
+
+``await sliced(function, *args)``, here and in the handlers, calls the function and returns its result. If it takes
+long, other requests run in between.
+"""
 
 from collections.abc import Awaitable, Callable
 
@@ -20,6 +28,7 @@ from minik8s.apiserver.storage.store import ExtraKeys
 #: Allocates an object's IP addresses and ports, given the new and the old object (None on create). May change the new
 #: one.
 Allocate = Callable[[Object, Object | None], Awaitable[ExtraKeys]]
+# Returns the store keys of the addresses and ports that an object gives back when it is deleted.
 Release = Callable[[Object], list[str]]
 
 

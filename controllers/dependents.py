@@ -41,6 +41,7 @@ class Dependents:
         self._expectations = expectations
         self._selector = selector
         owners.add_index("namespace", lambda owner: [meta.namespace(owner)])
+        # Index the owners by the labels that they require, so that ``offer`` need not try every selector.
         labelindex.index_selectors(owners, lambda owner: labelindex.required_labels(selector(owner)))
 
     def watch(self, dependents: Informer) -> None:

@@ -2,6 +2,8 @@
 
 :func:`reconcile` compares existing slices with the desired endpoints and changes as few slices as possible.
 Upstream: ``pkg/controller/endpointslice``.
+
+A ``PortKey`` is a pod's ports for a Service, as sorted tuples of name, protocol, number and application protocol.
 """
 
 from collections.abc import Iterable, Sequence
@@ -316,6 +318,7 @@ class EndpointSliceController(BaseController):
         self.nodes = self.watch("v1", "nodes")
         self.pods = self.watch_pods()
         self.throttle = SyncThrottle(self.queue)
+        # The pods that each Service selects. The throttle delays a Service's sync in proportion to their number.
         self.members = self.watch_service_pods(lambda key: self.throttle.add(key, self.members.count(key)))
         self.services.add_index("topology", lambda service: ["Auto"] if _topologyhints.is_auto(service) else [])
         self.nodes.on(self._rebalance_zones, self._node_updated, self._rebalance_zones)

@@ -2,6 +2,8 @@
 
 :func:`surplus` and :func:`status` decide, the controller writes. Pods are created or deleted only after all earlier
 writes have been observed (:mod:`controllers.expectations`). Upstream: ``pkg/controller/replicaset``.
+
+A ``Pod`` wraps a cached pod (``object``) with precomputed flags. It is *active* unless it has ended or is terminating.
 """
 
 from collections.abc import Sequence
@@ -93,7 +95,8 @@ class ReplicaSetController(BaseController):
         if self.kind == "ReplicaSet":
             self.sets.add_index("controller", controller_ref.controller_index)
         self.expectations = ControllerExpectations()
-        self.throttle = SyncThrottle(self.queue)
+        self.throttle = SyncThrottle(self.queue)  # delays the syncs of a set in proportion to its size
+        # Creates and deletes pods, with events.
         self.control = PodControl(self.client, context.recorder(self.component))
         self.api = self.client.resource(self.api_version, self.plural)
         self.pods_api = self.client.resource("v1", "pods")

@@ -11,6 +11,8 @@ acknowledged and is truncated. Any other invalid frame, in the middle or without
 sector or a short file), is corruption: opening fails with the file and offset.
 
 A failed write or sync is permanent, because the disk's content is then unknown and a retry could falsely succeed.
+
+``environment.current()`` is the real clock and disk, or a simulation's.
 """
 
 import os
@@ -311,7 +313,7 @@ class WAL:
             self._write_and_sync(b"".join(_record(_MARK, encode_snapshot(snapshot))))
         while len(self._segments) > 1 and self._segments[1][1] <= snapshot.index + 1:
             _, _, path = self._segments.pop(0)
-            bulkio.delete(path)
+            bulkio.delete(path)  # in steps, so that it does not hold up the next sync
 
     def close(self) -> None:
         if self._fd >= 0:

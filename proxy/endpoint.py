@@ -38,7 +38,7 @@ PortKey = tuple[str, str]  # (port name, protocol)
 def slice_endpoints(endpoint_slice: Object, node_name: str, family: int = 4) -> dict[PortKey, list[Endpoint]]:
     """Return an EndpointSlice's endpoints grouped by port; empty if the slice is of the other IP family.
 
-    Hollow pods are left out, so a Service that has no others refuses connections.
+    Pods of hollow nodes run no program and are left out, so a Service that has no others refuses connections.
     """
     by_port: dict[PortKey, list[Endpoint]] = {}
     if endpoint_slice.get("addressType") != f"IPv{family}":

@@ -73,6 +73,7 @@ class _PortWriter:
         self._settings = settings
         name = port.name
         protocol = port.protocol
+        # KUBE-SVC-, KUBE-SVL-, KUBE-EXT- and KUBE-FW-, each followed by a hash of the port's name and protocol.
         self._cluster_chain = chains.cluster_policy(name, protocol)
         self._local_chain = chains.local_policy(name, protocol)
         self._external_chain = chains.external(name, protocol)

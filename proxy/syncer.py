@@ -110,6 +110,7 @@ class BaseProxier(ABC, Generic[Rules]):
         self._sync_requested.set()
 
     async def _watch_canary(self) -> None:
+        """Notice when another program has flushed the tables, which also removes our empty canary chains."""
         while True:
             await asyncio.sleep(_CANARY_PERIOD)
             if self.synced and not await self._alive():
@@ -165,6 +166,7 @@ class BaseProxier(ABC, Generic[Rules]):
         return sorted(set(touched))
 
     def _forget_stale_flows(self) -> None:
+        """Delete the conntrack entries that would keep sending UDP packets to an endpoint that no longer serves."""
         by_address: dict[tuple[str, int], set[tuple[str, int]]] = {}
         by_node_port: dict[int, set[tuple[str, int]]] = {}
         for key in self._tracker.services():
@@ -211,6 +213,7 @@ class IptablesProxier(BaseProxier[PortRules]):
         if full:
             tables = await self._iptables.save()
             stale_chains = sorted(tables.port_chains() - new_chains)
+            # A full sync also restores the jumps from the built-in chains, and the canaries.
             text = with_jumps(restore_input(self._rules, self._settings, stale_chains=stale_chains), tables)
         else:
             text = restore_input(self._rules, self._settings, changed=ids, stale_chains=sorted(old_chains - new_chains))

@@ -4,6 +4,9 @@ It does no I/O and only reads the scheduler cache. Pods that agree on their requ
 node affinity (replicas of a workload) have the same *shape*. The results of plugins that declare themselves *local*
 are cached per shape and node, so the next replica re-evaluates only the nodes that have changed. Upstream:
 ``schedulePod`` in ``pkg/scheduler/schedule_one.go``.
+
+A pod that has preempted others is *nominated* to their node. The ``Nominator`` remembers this, so that the room stays
+reserved while the victims terminate. A ``span`` is None unless the pod is being traced.
 """
 
 import random
@@ -166,7 +169,7 @@ class Algorithm:
                 pod, candidates, shape, filters, all_nodes=len(candidates) == len(nodes)
             )
             if span is not None:
-                from minik8s.scheduler.tracing import describe_filtering
+                from minik8s.scheduler.tracing import describe_filtering  # loaded only while tracing
 
                 describe_filtering(span, self.plugins, feasible, rejections)
         if not feasible:
@@ -182,7 +185,7 @@ class Algorithm:
             scores = self._score_nodes(pod, feasible, shape) if len(feasible) > 1 else None
             best = feasible[0] if scores is None else self._select_node(feasible, scores.totals)
             if span is not None:
-                from minik8s.scheduler.tracing import _describe_scores
+                from minik8s.scheduler.tracing import _describe_scores  # loaded only while tracing
 
                 _describe_scores(span, feasible, scores, best)
         return ScheduleResult(best, evaluated, len(feasible))

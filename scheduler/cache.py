@@ -2,6 +2,9 @@
 
 A pod that has just been assigned a node is *assumed* to be there, so that the next scheduling cycle counts it before
 the API server confirms the binding. The watch event confirms the assumption; a failed binding forgets it.
+
+A ``NodeInfo`` holds a Node (``node``), its pods and the sums of their requests. Its ``generation`` grows with every
+change. A ``Topology`` maps each node to its value of one label, such as its zone.
 """
 
 from collections import OrderedDict
@@ -174,7 +177,7 @@ class Cache:
         self._assumed.discard(pod.uid)
         cached = self.pod(pod.uid)
         if cached is not None:
-            if cached.same_to_others(pod):
+            if cached.same_to_others(pod):  # nothing changed that affects where other pods fit
                 cached.pod = pod.pod
                 cached.spec = pod.spec
                 return

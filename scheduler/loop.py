@@ -120,7 +120,7 @@ class SchedulingLoop:
             pass
 
     def _start_write(self, write: Coroutine[Any, Any, None]) -> None:
-        with tracehooks.continued():
+        with tracehooks.continued():  # the task stays in this cycle's trace, if there is one
             task = asyncio.ensure_future(write)
         self._writes.add(task)
         task.add_done_callback(self._writes.discard)
@@ -225,7 +225,7 @@ class SchedulingLoop:
         info = pod.info
         nominated = None
         candidate = None
-        if failure.total:
+        if failure.total:  # the number of nodes: without any, there is nothing to preempt
             metrics.preemption_attempted()
             try:
                 candidate = preempt(info, failure, self._algorithms(info), self._budgets(), self._rng)
@@ -233,7 +233,7 @@ class SchedulingLoop:
                 self._nominator.nominate(info, nominated)
             except NotPreempting as reason:
                 failure.post_filter = f"preemption: {reason}"
-                if reason.clear:
+                if reason.clear:  # its earlier nomination is void too
                     nominated = ""
                     self._nominator.withdraw(info.uid)
         # Requeue before writing: our writes may cause the very event that the pod waits for.

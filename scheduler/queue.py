@@ -5,6 +5,8 @@ seconds, so that it does not starve others. *Unschedulable*: waits for an event 
 about, or five minutes at most. A gated pod waits until its scheduling gates are removed.
 
 The queue has no timers: ``flush`` does what is due and ``next_deadline`` says when to call it again.
+
+A ``PodInfo`` is a pod with its scheduling fields parsed. A ``ClusterEvent`` is a set of flags that say what changed.
 """
 
 import heapq

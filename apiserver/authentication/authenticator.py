@@ -88,6 +88,7 @@ class Authenticator:
 
         Raises CertificateError for an invalid certificate.
         """
+        # The HTTP server puts the client's connection into the ASGI scope. It holds the TLS client certificate.
         connection = request.scope.get("connection")
         if connection is None:
             return None

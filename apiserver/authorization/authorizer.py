@@ -1,6 +1,8 @@
 """The union authorizer: tries the configured modes in order, and allows a request if any of them does.
 
 As upstream, members of ``system:masters`` are always allowed, so that they can repair broken roles.
+
+An ``Action`` is a verb on a resource or on a path. A ``Decision`` is the pair ``(allowed, reason)``.
 """
 
 from collections.abc import Callable, Hashable, Iterator
@@ -232,7 +234,7 @@ class _CachedPodGraph(PodGraph):
         cache.listeners.append(self._changed)
 
     def _changed(self, change: Change | None) -> None:
-        if change is None:
+        if change is None:  # the cache has listed everything again
             self._decoded.clear()
         else:
             self._decoded.pop(change.key, None)

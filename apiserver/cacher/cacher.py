@@ -55,6 +55,7 @@ class Cacher:
         self.caches: dict[str, ResourceCache] = {}
         self._nested: Counter[str] = Counter()  # first segment -> number of two-segment prefixes that start with it
         self.outbox = Outbox()
+        # Reads older changes from the store for a watch that starts before the cache's history does.
         self.backfill = Backfill(store, self.caches, self._locate)
         self.listing = asyncio.Lock()
         self.unclaimed: dict[str, list[KeyValue]] | None = None
@@ -148,7 +149,7 @@ class Cacher:
             self.backfill.loaded(page.revision)
             for cache, contents in loaded.items():
                 cache.replace(contents, page.revision)
-                cache.history.extensible = True
+                cache.history.extensible = True  # backfill may now add older changes
 
     async def listed(self, prefix: str) -> tuple[list[KeyValue], int]:
         """List all keys below a prefix, page by page, at one revision; return them and that revision."""

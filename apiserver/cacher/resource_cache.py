@@ -2,6 +2,10 @@
 
 Everything here runs synchronously on the event loop: a change is applied and handed to every watcher in one step, so
 no lock is needed and a watch that starts between two changes misses none.
+
+An ``Entry`` is one object as JSON bytes (``body``), decoded only on demand. A ``Change`` says that ``entry`` replaced
+``previous``, and one of them is None for a creation or a deletion. A ``Term`` is an index's name and a value, such as
+``("spec.nodeName", "node-1")``. A ``Snapshot`` lets the pages of one list share a revision.
 """
 
 import sys
@@ -188,6 +192,7 @@ class ResourceCache:
         change.encoded.clear()  # a watch that resumes later encodes again; the window stays small
 
     def _rebody(self, entry: Entry, revision: int) -> bytes:
+        """Return an entry's body with another resourceVersion: a DELETED event carries that of the deletion."""
         return self.codec.rebody(entry.body, revision)
 
     def _interested(self, change: Change) -> list[Watcher]:

@@ -120,7 +120,7 @@ async def update(
             revision = conflict.current.revision
             current = await sliced(endpoint.decode_value, conflict.current.value, revision)
             is_from_store = True
-        except KeyExists:
+        except KeyExists:  # another write took the address or port, so allocate again
             continue
     raise errors.conflict(endpoint.resource, name)
 

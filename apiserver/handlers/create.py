@@ -26,7 +26,7 @@ _SYSTEM_FIELDS = ("creationTimestamp", "uid", "deletionTimestamp", "deletionGrac
 
 
 async def create(request: Request, endpoint: Endpoint, chain: Chain, lease: int = 0) -> Response:
-    negotiate(request.header(b"accept"), collection=False)
+    negotiate(request.header(b"accept"), collection=False)  # raises 406 now, before anything is stored
     options = decode.options(request)
     obj = endpoint.to_stored(await decode.read(request, endpoint.resource, options.validation))
     created = await create_object(request, endpoint, chain, obj, options, lease=lease)
@@ -90,7 +90,7 @@ async def create_object(
         if has_resource_version:  # a dry run, in which no store replaces it
             created["metadata"]["resourceVersion"] = sent_version
         request.warnings += await sliced(endpoint.warnings, created)
-        request.warnings += unsupported.warnings(endpoint.resource, created, status=True)
+        request.warnings += unsupported.warnings(endpoint.resource, created, status=True)  # fields without effect here
         return created
     raise errors.generate_name_conflict(endpoint.resource, metadata["name"])
 
@@ -149,7 +149,7 @@ def object_response(request: Request, endpoint: Endpoint, obj: Object, status: i
     form = negotiate(request.header(b"accept"), collection=False, resource=endpoint.resource)
     if form.protobuf and request.audit is None:  # the audit log needs the JSON, which is then converted
         return Response(protobuf_form(endpoint, form).write_result(obj), status, PROTOBUF)
-    if not form.as_kind:
+    if not form.as_kind:  # the object itself, and not a Table or its metadata
         response = json_response(endpoint.to_served(obj), request, status)
         if endpoint.codec.has_raw_fields:
             response.body = escape_like_go(whole(response.body))

@@ -73,7 +73,7 @@ class ResourceDispatcher:
             request.warnings.append(resource.deprecation)
         endpoint = self._context.endpoints.get(resource)
         if endpoint is not None and _is_small_write(request, endpoint):
-            set_direct(True)
+            set_direct(True)  # too little work to be worth running in time slices
         if info.subresource:
             return await self._subresource(request)
         if not resource.stored and info.verb in resource.verbs:

@@ -1,5 +1,9 @@
 """The get and list handlers: consistent, cached or historical reads, as ``resourceVersion`` and
 ``resourceVersionMatch`` select.
+
+A ``Selection`` holds the request's selectors. Its ``scope`` is empty for all keys, ``namespace/``, or one object's key.
+``matches`` tests labels and fields, and ``terms`` are the values in it that an index can look up. A ``Continue`` token
+holds a list's revision and the key at which its next page starts.
 """
 
 from typing import TYPE_CHECKING, Any, NamedTuple

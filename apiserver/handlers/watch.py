@@ -81,7 +81,7 @@ async def _start_revision(endpoint: Endpoint, version: int | None, send_initial_
         return None
     since = version or cacher.revision
     if since < endpoint.cache.history.start:
-        await cacher.backfill.extend(endpoint.cache, since)
+        await cacher.backfill.extend(endpoint.cache, since)  # reads the older changes from the store, if it can
     return since
 
 

@@ -66,7 +66,7 @@ class Strategy:
     """Whether objects may be stored in an older version than the current storage version."""
     _is_redefined = False
     """For a custom kind, whether its CRD has changed, so that objects may be stored by an earlier schema."""
-    scaling = Scaling()
+    scaling = Scaling()  # how the /scale subresource reads and writes this kind
     _defined_versions: tuple[Resource, ...] = ()
     """For a custom kind, every version in its CRD, served or not."""
 
@@ -165,6 +165,7 @@ class Strategy:
         self.prepare_for_update(new, old)
         field_errors = self._prefix_errors(new["metadata"], old["metadata"]) + self.validate_update(new, old)
         if field_errors:
+            # An object may keep an IP address or CIDR that was stored before their validation became strict.
             field_errors = address_rules.without_existing_errors(field_errors, lambda: self.rules(old))
         self._raise_if_invalid(new, field_errors)
 

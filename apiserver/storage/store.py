@@ -284,7 +284,7 @@ class Store:
         success += _nested([*puts, *deletes])
 
     async def _txn(self, compare: list[Any], success: list[Any], failure: list[Any]) -> TxnResult:
-        forbid_interruption()
+        forbid_interruption()  # a client that disconnects must not cancel a write whose outcome we need to know
         try:
             result = await self.transactions.txn(compare, success, failure)
         except EtcdError as error:

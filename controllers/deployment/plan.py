@@ -4,6 +4,10 @@
 
 A plan is one step of a rollout. It creates the new ReplicaSet, scales some, deletes the oldest, and sets the status;
 the resulting watch events trigger the next step.
+
+The modules beside this one do the arithmetic. ``strategy`` computes sizes from ``maxSurge`` and ``maxUnavailable``, and
+its ``counted`` sums one status field over ReplicaSets. ``revision`` reads and writes the annotations, ``template``
+compares pod templates and builds a new ReplicaSet, and ``status`` computes the Deployment's status.
 """
 
 from dataclasses import dataclass, field

@@ -1,4 +1,8 @@
-"""Decides what to do with one object, from the ownership graph: upstream's rules, without its extra API reads."""
+"""Decides what to do with one object, from the ownership graph: upstream's rules, without its extra API reads.
+
+The ``Graph`` has an ``Entry`` for each object, with its ownerReferences (``owners``) and finalizers. An entry
+``waits_for_dependents`` during a foreground deletion, and ``orphans_dependents`` during one with the Orphan policy.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -41,7 +41,7 @@ class Backend:
         self._open()
 
     def _open(self) -> None:
-        durable = environment.current().durable
+        durable = environment.current().durable  # false only in a simulation
         # LMDB's write lock must be released by the thread that took it. A simulation needs no lock, as it runs one
         # thing at a time, and cannot use one, as its threads take turns.
         self.env = lmdb.open(

@@ -2,6 +2,10 @@
 
 All changes inside ``with store.writing() as write`` share one main revision and get consecutive sub revisions. The
 caller validates first, so a write never fails halfway.
+
+The LMDB database ``log`` holds every change under its 12-byte revision, with a link to the key's previous change.
+``index`` maps each key to the ``Record`` of its latest change: main revision (``mod``), sub revision, create revision,
+version, lease and tombstone flag. The first 12 bytes of a packed record are thus a key of ``log``.
 """
 
 import struct

@@ -55,7 +55,7 @@ class Watcher:
         self.sink = sink
         self.id = id
         self.key = key
-        self.end = end
+        self.end = end  # empty for a single key, and NO_END for all keys from ``key`` on
         self.next = next
         self.prev_kv = False
         self.no_put = False

@@ -54,11 +54,11 @@ class State:
 
     backend: Backend
     store: Store = field(init=False)
-    lessor: Lessor = field(init=False)
+    lessor: Lessor = field(init=False)  # the leases
     hub: WatchHub = field(init=False)
     membership: Membership = field(init=False)
     auth: AuthStore = field(init=False)
-    keys: KVExecutor = field(init=False)
+    keys: KVExecutor = field(init=False)  # runs ranges, puts, deletes and transactions on the store
     min_lease_ttl: int = 1
     applied: int = 0
     applied_term: int = 0

@@ -80,7 +80,7 @@ class Node:
         self.wal = wal
         self.state = state
         self.applier = Applier(state)
-        self.transport: Any = None
+        self.transport: Any = None  # sends messages to the peers
         self.id = raw.raft.id
         self.tick_seconds = tick_seconds
         self.election_seconds = election_seconds
@@ -107,6 +107,7 @@ class Node:
         self._waiters: dict[int, Waiter] = {}
         self._batch: list[tuple[int, bytes]] = []  # to be proposed in the next round: id and request
         self._held_proposals: list[Message] = []  # forwarded proposals, held during a leadership transfer
+        # Linearizable reads wait here, and those that arrive together share one ReadIndex request.
         self._reads = ReadBatches(self._request_read_index, lambda: self.leader, self.request_seconds)
         self._leader_known = asyncio.Event()
         self._last_leader = 0
@@ -183,7 +184,7 @@ class Node:
         self.raw.tick()
         now = environment.current().monotonic()
         self._expire_waiters(asyncio.get_running_loop().time())
-        if self.is_leader and self.state.lessor.primary:
+        if self.is_leader and self.state.lessor.primary:  # only the leader expires leases
             for lease in self.state.lessor.expired(now):
                 self._propose_nowait(Request(lease_revoke={"ID": lease}))
         backend = self.state.backend

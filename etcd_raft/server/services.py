@@ -127,6 +127,7 @@ class Leases(Services):
             id = environment.current().random.getrandbits(63)
         result = await self.propose(Request(lease_grant=pb.LeaseGrantRequest(ID=id, TTL=request.TTL)))
         lease = result.value
+        # 0x10 and 0x18 are the protobuf tags of the response's fields 2 (ID) and 3 (TTL).
         return self.header() + wire.number(0x10, lease.id) + wire.number(0x18, lease.ttl)
 
     async def revoke(self, request: Any) -> bytes:
@@ -135,7 +136,7 @@ class Leases(Services):
     async def keep_alive(self, request: Any) -> bytes:
         """Renew a lease once. The response has a TTL of 0 if the lease does not exist."""
         try:
-            ttl = await self.member.ask_leader("renew", request.ID)
+            ttl = await self.member.ask_leader("renew", request.ID)  # only the leader tracks expiry
         except errors.LEASE_NOT_FOUND:
             ttl = 0
         return self.header() + wire.number(0x10, request.ID) + wire.number(0x18, ttl)

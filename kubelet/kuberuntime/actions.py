@@ -2,6 +2,10 @@
 
 Upstream: ``computePodActions``. The caller applies the actions and calls again until none are left; it also handles
 back-off.
+
+An ``ObservedPod`` lists the runtime's sandboxes and containers of one pod, newest first. ``container(name)`` is the
+latest run of a container, and ``active(name)`` the latest in the current sandbox. A probe's result is True, False, or
+None while there is none.
 """
 
 from dataclasses import dataclass, field
@@ -51,6 +55,7 @@ class PodActions:
 
 def compute_pod_actions(pod: Object, observed: ObservedPod, probes: ResultsManager) -> PodActions:
     """Return which sandbox and containers to kill and start so that the pod matches its spec."""
+    # A restart rule with the action RestartAllContainers has matched: every container goes, and the sandbox stays.
     if reset := _restartall.removal_order(pod, observed):
         # Until the status says so, removed containers would be taken for lost.
         return PodActions(reset=reset if meta.condition_is_true(pod, _restartall.CONDITION) else [])
@@ -199,6 +204,7 @@ def _compute_sidecar_actions(
             actions.kill.append(ContainerToKill(status, name, f"Init container {UNKNOWN_STATE}"))
         to_start.append(index)
         return False
+    # A container is annotated with a hash of the definition from which it was created.
     expected_hash = container_hash(container)
     if status.annotations.get(HASH, expected_hash) != expected_hash:
         actions.kill.append(ContainerToKill(status, name, f"Init container {name} definition changed"))

@@ -152,7 +152,7 @@ class KubeRuntimeManager:
 
     async def _create_sandbox(self, pod: Object, config: PodSandboxConfig) -> str:
         try:
-            await self._classes.check(pod)
+            await self._classes.check(pod)  # raises unless the pod's RuntimeClass can run here
             with tracehooks.span("RunPodSandbox", "", self._runtime.run_pod_sandbox, "client"):
                 sandbox_id = await self._runtime.run_pod_sandbox(config)
         except RuntimeServiceError as error:

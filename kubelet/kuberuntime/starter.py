@@ -78,7 +78,7 @@ class ContainerStarter:
         previous = self._cache.pod(uid).container(name)
         earlier = next(iter(self._cache.pod(uid).containers_named(name)[1:]), None)
         self._check_backoff(pod, container, earlier if just_killed else previous, record_event)
-        secrets = self._config_builder.pull_secrets(pod)
+        secrets = self._config_builder.pull_secrets(pod)  # the imagePullSecrets
         with tracehooks.span("Ensure image", container["image"], self._image_manager.ensure):
             image = await interruptible(self._image_manager.ensure(pod, container, secrets, record_event, on_progress))
         for volume in spec.image_volumes(pod, container):
@@ -94,7 +94,7 @@ class ContainerStarter:
         except ContainerFailure as failure:
             record_event("Warning", "Failed", f"Error: {failure}")
             raise
-        if self._layout.on_disk:
+        if self._layout.on_disk:  # false on a hollow node, which has no files
             message_file = self._layout.termination_message(uid, name, attempt)
             message_file.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
             message_file.touch(mode=0o666)
@@ -115,7 +115,7 @@ class ContainerStarter:
             raise ContainerFailure(failures.RUN, str(error)) from None
         await self._cache.refresh(sandbox_id, container_id)
         if self._layout.on_disk and (started := self._cache.container(container_id)):
-            _loglinks.add(self._layout, started)
+            _loglinks.add(self._layout, started)  # the link in /var/log/containers, for log collectors
         record_event("Normal", "Started", f"Started container {name}")
         await self._run_post_start_hook(pod, container, container_id, record_event, interruptible)
         await self._stopper.drop_old_runs(uid, name)

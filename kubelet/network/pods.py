@@ -1,6 +1,9 @@
 """The built-in pod network: attaches sandboxes to the node's bridge and detaches them, like CNI's ``bridge`` plugin.
 
 It works for any runtime's sandbox whose network namespace has a path (``--network none`` for Docker).
+
+``Rtnetlink`` does what the ``ip`` command does, over a netlink socket. ``Ipam`` hands out the addresses of the node's
+podCIDR, and records their owners on disk.
 """
 
 import asyncio
@@ -88,7 +91,7 @@ class PodNetwork:
     async def _set_up_ipv6(self, netlink: Rtnetlink, ipv4_network: IPv4Network, cidr: str) -> None:
         assert self._bridge is not None
         self._ipv6 = IPv6Addresses(ipv4_network, cidr)
-        self._ports.second = self._ipv6.for_ipv4
+        self._ports.second = self._ipv6.for_ipv4  # hostPorts are forwarded to the pod's IPv6 address too
         await self._ipv6.set_up(netlink, self._bridge)
 
     def _set_up_bridge(self, netlink: Rtnetlink, ipam: Ipam) -> None:

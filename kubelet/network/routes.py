@@ -74,6 +74,7 @@ async def sync(nodes: list[dict[str, Any]], *, node_name: str, cluster_cidr: str
 
 async def _sync(nodes: list[dict[str, Any]], node_name: str, cluster_cidr: str, version: int, prune: bool) -> None:
     cluster = ip_network(cluster_cidr) if cluster_cidr else None
+    # Each node's podCIDR, by name. Of two that overlap, ours wins, or else that of the older Node.
     networks = podnetworks.granted(nodes, cluster, node_name, family=version)
     with Rtnetlink() as netlink:
         links = {address for _index, address in netlink.addresses(version)}
@@ -98,4 +99,5 @@ async def _sync(nodes: list[dict[str, Any]], node_name: str, cluster_cidr: str, 
             logger.info("routes to other nodes' pods: %d set, %d removed", len(to_add), len(to_delete))
     if node_name in networks:
         exempt = [cluster_cidr] if cluster_cidr else [str(network) for network in networks.values()]
+        # Our pods' packets take the node's address as their source, unless they go to other pods.
         await _masquerades[version].sync(str(networks[node_name]), exempt)

@@ -59,7 +59,7 @@ class PodDispatcher:
             self._add(pod)
 
     def _add(self, pod: Object) -> None:
-        if spec.is_mirror(pod):
+        if spec.is_mirror(pod):  # only the API's copy of a static pod, which has its own worker
             return
         active = self._workers.active_pods()
         worker = self._make_worker(pod, self._on_worker_gone)

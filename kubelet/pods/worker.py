@@ -2,6 +2,14 @@
 
 Level-triggered: a worker sleeps until woken, rereads all state and takes the next step. Each pod has one task, so
 its steps never overlap, while different pods run concurrently.
+
+The worker's collaborators:
+
+- The ``PLEG`` (pod lifecycle event generator) caches the runtime's sandboxes and containers. Each change wakes us.
+- ``Prerequisites`` sets up what containers need first: the network, ConfigMaps, Secrets, volumes and devices.
+- The ``Resizer`` puts the resources that this node has allocated in place of those in the pod's spec.
+- ``Interruptible`` cancels a slow step, such as an image pull, when the pod must terminate.
+- Causes, spans and milestones serve only tracing.
 """
 
 import asyncio
@@ -104,7 +112,7 @@ class PodWorker:
     def wake(self) -> None:
         self._wakeup.set()
 
-    look_again = wake
+    look_again = wake  # called when the wall clock jumps
 
     def retry(self) -> None:
         """Retry failed containers at once, because an object that they refer to has changed."""
@@ -197,7 +205,7 @@ class PodWorker:
         self._on_gone(self)
 
     def _trace_milestones(self, span: "tracehooks.OpenSpan") -> None:
-        from minik8s.kubelet.pods._milestones import Milestones
+        from minik8s.kubelet.pods._milestones import Milestones  # loaded only while tracing
 
         self._milestones = self._milestones or Milestones(self.pod)
         self._milestones.follow(span)

@@ -65,6 +65,7 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
             status[key] = _container_statuses(pod, containers, observed, inputs, old.get(key) or [])
     _truncate_messages(pod, status)
     _set_ready(pod, status, observed, inputs)
+    # A restart rule with the action RestartAllContainers has matched.
     restarting = not inputs.terminating and bool(_restartall.causes(pod, observed))
     if inputs.rejected:
         status["phase"] = "Failed"

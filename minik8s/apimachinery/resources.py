@@ -245,6 +245,7 @@ _BY_PLURAL = {(r.group, r.version, r.plural): r for r in RESOURCES}
 _BY_KIND = {(r.api_version, r.kind): r for r in RESOURCES}
 
 
+# Kept in ``World.local``, which stands in for a module global: one instance for each process.
 class _CustomResources:
     """The custom resources that one API server serves."""
 

@@ -258,7 +258,7 @@ def main(argv: list[str] | None = None) -> int:
     [folder] = [a for a in arguments if a != "--resume"]
     successor = ["-P", "-m", "minik8s.cluster.supervisor", "--resume", folder]
     home = Home.at(folder)
-    on_demand = OnDemandStarter(home, log_line)
+    on_demand = OnDemandStarter(home, log_line)  # adds add-ons to the plan once the cluster needs them
     supervisor = Supervisor(home, on_demand.plan, successor)
     supervisor.chores[credentials.renewal_task(home, log_line)] = time.monotonic() + _FIRST_RENEWAL_CHECK
     on_demand.begin(supervisor)

@@ -24,9 +24,9 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
     such as a port in use, is logged in one line and gives 1. Otherwise the code is the result of ``work``, or 0 for
     None.
     """
-    import uvloop
+    import uvloop  # a command that only imports a component's module does not load it
 
-    debugging.set_up()
+    debugging.set_up()  # lets an editor's debugger attach, if that was asked for
     if not system.LINUX:
         system.raise_open_file_limit()
 
@@ -34,8 +34,8 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
         task = asyncio.ensure_future(work)
         loop = asyncio.get_running_loop()
         loop.set_exception_handler(logs.log_unless_disconnected)
-        heap.start()
-        if clock.follow():
+        heap.start()  # tunes the garbage collector for a long-running process
+        if clock.follow():  # the cluster's clock may be moved, and a signal then tells us
             loop.add_signal_handler(clock.MOVED, MACHINE.notify_clock_jump)
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, task.cancel)

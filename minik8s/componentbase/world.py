@@ -58,7 +58,7 @@ class World:
     @property
     def metrics_registry(self) -> "CollectorRegistry":
         """The Prometheus registry that this process serves at ``/metrics``."""
-        from prometheus_client import REGISTRY
+        from prometheus_client import REGISTRY  # short commands serve no metrics
 
         return REGISTRY
 
@@ -107,13 +107,13 @@ class World:
 
     async def connect(self, protocol: Any, host: str, port: int, **options: Any) -> Any:
         """Open a TCP connection and return ``(transport, protocol)``, like ``loop.create_connection``."""
-        import asyncio
+        import asyncio  # short commands use no event loop
 
         return await asyncio.get_running_loop().create_connection(protocol, host, port, **options)
 
     async def connect_datagrams(self, protocol: Any, host: str, port: int) -> Any:
         """Open a connected UDP socket and return ``(transport, protocol)``."""
-        import asyncio
+        import asyncio  # short commands use no event loop
 
         return await asyncio.get_running_loop().create_datagram_endpoint(protocol, remote_addr=(host, port))
 
@@ -121,7 +121,7 @@ class World:
         self, host: str, port: int, *, limit: int = 1 << 16, **options: Any
     ) -> "tuple[asyncio.StreamReader, asyncio.StreamWriter]":
         """Open a TCP connection as a reader and writer pair, like ``asyncio.open_connection``."""
-        import asyncio
+        import asyncio  # short commands use no event loop
 
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader(limit, loop)

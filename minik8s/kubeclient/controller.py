@@ -40,6 +40,7 @@ class Controller:
         while True:
             key = await self.queue.get()
             try:
+                # For tracing only. The span is None unless traced work queued this key.
                 with self.queue.causes.resume(key, "Reconcile", self._reconcile) as span:
                     if span is not None:
                         span.summary = f"{self.name} {key}"

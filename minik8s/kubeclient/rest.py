@@ -130,7 +130,7 @@ class Client:
 
     async def wait_ready(self, *, interval: float = 0.05) -> None:
         """Poll ``/readyz`` until the API server is ready. A 4xx response, such as 401 or 403, counts as ready."""
-        from minik8s.componentbase.retrylog import RetryLog, describe
+        from minik8s.componentbase.retrylog import RetryLog, describe  # short commands never wait
 
         retries = RetryLog(logging.getLogger(__name__), self.config.server)
         while True:
@@ -178,7 +178,7 @@ class Client:
         """
         content = body if isinstance(body, bytes | None) else jsontext.dumps(body)
         request_headers = self._headers(headers)
-        if (span := tracehooks.active()) is not None:
+        if (span := tracehooks.active()) is not None:  # only while this work is traced
             request_headers.update(span.headers())
         if content is not None:
             request_headers["content-type"] = content_type
@@ -261,7 +261,7 @@ class Client:
                 if "traceparent" not in event:
                     yield WatchEvent(event["type"], event["object"])
                     continue
-                from minik8s.kubeclient.tracing import watch_event_span
+                from minik8s.kubeclient.tracing import watch_event_span  # loaded only while tracing
 
                 with watch_event_span(self, event):  # the caller handles the event during the yield
                     yield WatchEvent(event["type"], event["object"])
@@ -464,6 +464,6 @@ def _transport(blocking: bool) -> Callable[..., Transport]:
     """Import and return only the transport that is needed: the blocking one or the asyncio one."""
     if blocking:
         return BlockingClient
-    from minik8s.kubeclient.http import HttpClient
+    from minik8s.kubeclient.http import HttpClient  # loads asyncio, which short commands do without
 
     return HttpClient

@@ -32,8 +32,8 @@ class WorkQueue(Generic[K]):
         # Each timer with its due time, which uvloop's short-delay handles do not expose.
         self._timers: dict[K, tuple[float, asyncio.Handle]] = {}
         self._waiters: deque[asyncio.Future[None]] = deque()
-        self.causes = tracehooks.Causes()
-        current_world().clock_listeners.add(self)
+        self.causes = tracehooks.Causes()  # for tracing only: which traced work queued each key
+        current_world().clock_listeners.add(self)  # calls look_again when the wall clock jumps
 
     def __len__(self) -> int:
         return len(self._ready)

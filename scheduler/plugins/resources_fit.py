@@ -61,7 +61,7 @@ class NodeResourcesFit(Plugin):
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         """Return a function that rates a node by the share of its CPU and memory that the pod would leave free."""
-        cpu = pod.requests.nonzero_cpu
+        cpu = pod.requests.nonzero_cpu  # a container without a request counts with a small default
         memory = pod.requests.nonzero_memory
 
         def least_allocated(node: NodeInfo) -> float:
@@ -79,10 +79,10 @@ class NodeResourcesFit(Plugin):
         return least_allocated
 
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
-        if event & ClusterEvent.OWN_CHANGE:
+        if event & ClusterEvent.OWN_CHANGE:  # the pending pod itself was updated
             return True
         requests = pod.requests
-        if event & ClusterEvent.FREED:
+        if event & ClusterEvent.FREED:  # another pod was deleted or resized down
             # Room was made, if it was of a kind that the pod wants (a pod slot always is).
             if event & ClusterEvent.POD_DELETE:
                 return True
@@ -97,4 +97,4 @@ class NodeResourcesFit(Plugin):
                     for name in requests.extended
                 )
             )
-        return not insufficient_resources(requests, new)
+        return not insufficient_resources(requests, new)  # ``new`` is the node that was added or changed

@@ -2,6 +2,9 @@
 
 A container's state is what its monitor wrote to disk; the connection to the monitor only signals changes. A
 restarted kubelet therefore finds the correct state, whatever happened while it was down.
+
+A ``ContainerRecord`` is a container's stored configuration and state, and ``records.refresh`` rereads the monitor's
+files into it. The spawner is a small process that forks the monitors.
 """
 
 import asyncio
@@ -103,7 +106,7 @@ class Containers:
         signal_number(stop_signal)  # reject an invalid stop signal before starting
         record = ContainerRecord(id, sandbox.id, config, image.id, stop_signal, time.time_ns(), log)
         directory = self._node.records.container_directory(id)
-        for name in ("", "rootfs", "upper", "work"):
+        for name in ("", "rootfs", "upper", "work"):  # the overlay's mount point, writable layer and scratch space
             directory.joinpath(name).mkdir(mode=0o700 if not name else 0o755)
         directory.joinpath("upper").chmod(0o755)  # the mode of the container's root directory, whatever our umask
         self._images.use(id, [image, *self._images.volumes(config.mounts).values()])

@@ -8,7 +8,13 @@ processes can see it and could hijack it.
 From the start, neither holds any of the monitor's descriptors, and neither can be traced (CVE-2016-9962,
 CVE-2024-21626). They report over :mod:`.handshake`.
 
-The launch spec is a dict; ``minik8s.kubelet.cri.native.spec`` builds it and documents its keys.
+The launch spec is a dict, which ``minik8s.kubelet.cri.native.spec`` builds and documents. These keys steer the launch:
+
+- ``mode`` is ``root``, ``user`` (rootless, in a user namespace) or ``plain`` (no namespaces at all).
+- ``sandbox`` is the pid of the pod's pause process, and ``join`` names the namespaces to share with it.
+- ``target`` is the pid of a container whose PID namespace to join, or 0.
+- ``users`` is the first host uid of the pod's own user namespace, or 0 if it has none.
+- ``set_groups`` says whether ids other than 0 are available.
 """
 
 from __future__ import annotations
@@ -36,7 +42,7 @@ KINDS = {
     "cgroup": syscalls.CLONE_NEWCGROUP,
     "mnt": syscalls.CLONE_NEWNS,
 }
-_PTMX = 5 << 8 | 2
+_PTMX = 5 << 8 | 2  # the device number of /dev/ptmx
 _MAX_DESCRIPTORS = 1 << 20
 _TIOCSCTTY = 0x540E
 _TIOCSWINSZ = 0x5414
@@ -71,9 +77,9 @@ def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> N
             flags = syscalls.CLONE_NEWNS | (syscalls.CLONE_NEWPID if spec["new_pid"] else 0)
             if spec["cgroups"]:
                 syscalls.unshare(syscalls.CLONE_NEWCGROUP)
-        if syscalls.clone_sibling(flags):
+        if syscalls.clone_sibling(flags):  # like fork, it returns 0 in the second process
             posix._exit(0)
-        handshake.born(sync)
+        handshake.born(sync)  # from this message the monitor learns our pid
         posix.setsid()
         if spec["mode"] != "plain":
             rootfs.build(spec, shm, sources, lambda text: handshake.note(sync, text))

@@ -23,6 +23,7 @@ and ``{"event": "exit", "code", "oom", "finished_at"}``. Only the connection tha
 
 from __future__ import annotations
 
+# There is one monitor for each container, so it saves memory with the C modules behind os, signal and socket.
 import _signal  # type: ignore[import-not-found]
 import _socket
 import posix

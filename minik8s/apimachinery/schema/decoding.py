@@ -6,6 +6,9 @@ are written even when empty (``resources: {}``, ``status: {}``). One deliberate 
 would write as ``null`` is written as ``[]`` or ``{}``.
 
 Every write is decoded, so a fast pass only detects unknown fields, and a slow pass then finds their paths.
+
+A ``Schema`` describes one value: its ``kind``, its Go type's name (``go``), an object's ``fields``, and the ``element``
+of a list or map. ``checkpoint()`` lets the API server suspend a long decode while it serves other requests.
 """
 
 from collections.abc import Iterator
@@ -105,7 +108,7 @@ def _unknown_paths(schema: Schema, value: Any, path: Path) -> Iterator[Path]:
         for name, item in value.items():
             field = schema.fields.get(name)
             if field is None:
-                if name not in schema.off:
+                if name not in schema.off:  # fields behind a disabled feature gate are dropped silently
                     yield path.field(name)
             else:
                 yield from _unknown_paths(field.schema, item, path.field(name))
@@ -136,15 +139,15 @@ def _object(schema: Schema, value: Any, findings: _Findings) -> Any:
             continue
         if item is None:
             continue
-        if type(item) is not field.exact:
+        if type(item) is not field.exact:  # a string or a boolean needs no decoding
             try:
                 item = _DECODERS[field.schema.kind](field.schema, item, findings)
             except _Mismatch as mismatch:
                 mismatch.enter(schema, name)
                 raise
-        if item or field.keep:
+        if item or field.keep:  # Go omits an empty value, except in a pointer or without omitempty
             decoded[name] = item
-    for field in schema.always:
+    for field in schema.always:  # Go writes these even if the client omitted them
         if field.name not in decoded:
             decoded[field.name] = empty(field)
     return decoded

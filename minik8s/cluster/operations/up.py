@@ -1,6 +1,11 @@
 """``mk8s up``: creates, resumes or grows a cluster, and waits until it is usable.
 
-:func:`_run` and :func:`_launch` list the steps for all providers, and :mod:`providers._startup` those of the default.
+A ``Provider`` runs the cluster's processes: the supervisor by default, or Docker Compose. :func:`_run` and
+:func:`_launch` list the steps for all providers, and :mod:`providers._startup` those of the default. A ``Startup``
+carries the options, the stored and the desired spec, and the plan from step to step.
+
+The first process should start as early as possible, so a module that only some starts need is imported where it is
+used.
 """
 
 import contextlib
@@ -59,17 +64,17 @@ def up(options: UpOptions, progress: Progress) -> Result:
             _refuse_to_hide_clone(home)
             _remove_predecessor(home, progress)
         if stored and stored.host_is_node and options.settings:
-            from minik8s.cluster.operations import joining
+            from minik8s.cluster.operations import joining  # only on a machine that has joined
 
             joining.reconfigure(home, stored, options, progress)
             return Result(home, stored, changed=True)
         if _uses_compose(options, stored, progress):
-            from minik8s.cluster.providers.compose import _provision
+            from minik8s.cluster.providers.compose import _provision  # only for Compose
 
             provider = registry.provider_for(home, _provision.desired_spec(options, home, stored))
             return _run(provider, Startup(options, home, progress, provider.spec, stored, ""))
         if options.kubernetes_version is not None:
-            from minik8s.cluster.operations import releases
+            from minik8s.cluster.operations import releases  # only for upstream's binaries
 
             releases._select_control_plane(options, progress)
         if _needs_user_namespace(options, stored):
@@ -113,7 +118,7 @@ def _needs_compose(options: UpOptions) -> bool:
     """Return whether the pods of such a cluster cannot run directly on this machine, but can under Compose."""
     if system.LINUX and (options.runtime or not _lacks_user_namespaces()):
         return False
-    from minik8s.cluster.providers.compose import _provision
+    from minik8s.cluster.providers.compose import _provision  # only where containers cannot run directly
 
     return _provision.is_possible(options)
 
@@ -139,16 +144,16 @@ def _refuse_to_hide_clone(home: Home) -> None:
 def _remove_predecessor(home: Home, progress: Progress) -> None:
     """Remove what still runs of a cluster that was deleted from this directory, which would use the new one's files."""
     if not inventory.is_cluster(home) and orphans.of(home):
-        from minik8s.cluster.operations.down import remove_orphan
+        from minik8s.cluster.operations.down import remove_orphan  # only after a directory was deleted by hand
 
         remove_orphan(home, progress)
 
 
 def _up(options: UpOptions, home: Home, stored: Spec | None, progress: Progress, netns_error: str) -> Result:
-    _relocation.claim(home, stored, progress)
+    _relocation.claim(home, stored, progress)  # detaches a moved or copied directory from its former place
     spec = desired_spec(home.name, options, stored, netns_error)
     if stored is None and options.system_pods != "none":
-        from minik8s.cluster.operations import _kindlayout
+        from minik8s.cluster.operations import _kindlayout  # only with system pods
 
         spec = _kindlayout.choose(spec, home, progress, may_use_layout=options.system_pods == "all")
     return _run(registry.provider_for(home, spec), Startup(options, home, progress, spec, stored, netns_error))
@@ -206,9 +211,9 @@ def _preflight(provider: Provider, startup: Startup) -> None:
 
 def _launch(provider: Provider, startup: Startup) -> None:
     if provider.is_running():
-        _end_faults(startup)
+        _end_faults(startup)  # undoes injected faults, such as a paused process
     elif startup.stored and provider.is_beside_data and not _datadirs.are_in_place(startup.home, startup.spec):
-        from minik8s.cluster.operations import repair
+        from minik8s.cluster.operations import repair  # only if the store's data is missing or was restored
 
         repair.prepare(startup.home, startup.spec, startup.progress)
     with _returning(startup), provider.starting(startup):
@@ -219,7 +224,7 @@ def _launch(provider: Provider, startup: Startup) -> None:
 def _returning(startup: Startup) -> contextlib.AbstractContextManager[None]:
     if not startup.stored or "machines" not in startup.stored.settings:
         return contextlib.nullcontext()
-    from minik8s.cluster.operations import rejoin
+    from minik8s.cluster.operations import rejoin  # only on several machines
 
     return rejoin.returning(startup.home, startup.spec, startup.progress)
 
@@ -228,7 +233,7 @@ def _end_faults(startup: Startup) -> None:
     from minik8s.cluster.operations import faults  # a new cluster does not need this import
 
     if startup.spec.rootless:  # in a fork: a new supervisor must inherit the machine's network from this process
-        from minik8s.cluster.host.networking import rootless
+        from minik8s.cluster.host.networking import rootless  # root does not need this import
 
         rootless.in_host(lambda: faults.end_all(startup.home, startup.progress))
     else:
@@ -320,7 +325,7 @@ def _roll_back_on_failure(provider: Provider, startup: Startup) -> Iterator[None
 
 def _repair_advice(provider: Provider, *, was_running: bool) -> str:
     """Return the lines that end the error of a failed resume if the cluster is to keep running, else ""."""
-    from minik8s.cluster.operations._startwatch import store_answers
+    from minik8s.cluster.operations._startwatch import store_answers  # only after a failure
 
     if advice := provider.repair_advice():
         return advice

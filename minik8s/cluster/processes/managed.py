@@ -38,8 +38,8 @@ class ManagedProcess:
     last_exit: str = ""
     wanted: bool = True
     command: list[str] = field(default_factory=list)
-    handle: Handle | None = None
-    terminal: Terminal | None = None
+    handle: Handle | None = None  # signals the process and waits for it, even if it is not our child
+    terminal: Terminal | None = None  # set while a developer runs the process on their own terminal
     restart_requested: bool = False
 
     @property

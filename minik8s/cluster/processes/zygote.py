@@ -169,7 +169,7 @@ def _run(
 
 def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> int:
     if process.listens or predecessor:
-        from minik8s.cluster.processes import listeners
+        from minik8s.cluster.processes import listeners  # most processes take over no socket
 
         listeners.hand_over(process.module, process.listens, predecessor)
     if not process.program:
@@ -180,6 +180,7 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
         if pulls_from_machine or process.module == "minik8s.proxy":  # which relays the machine's DNS and HTTP proxy
             netns.keep_machine_network()
         netns.enter(f"/run/netns/{process.namespace}")
+    # Not at the top, where it would load asyncio before the supervisor can answer its first request.
     from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 
     # The supervisor never runs two of one name, so a restarted leader need not wait for its own Lease to expire.

@@ -1,6 +1,6 @@
 """A cluster's spec, stored in ``cluster.json``: its component counts, subnet, ports and settings.
 
-Addresses, flags and process names are all derived from it.
+Addresses, flags and process names are all derived from it. A ``Home`` is the cluster's directory, with its paths.
 """
 
 import contextlib
@@ -196,7 +196,7 @@ class Spec:
             losses = {"rootless": self.rootless_limitations, "without iptables": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
-        from minik8s.componentbase.linux.privileges import has_root
+        from minik8s.componentbase.linux.privileges import has_root  # most commands never get here
 
         on_docker_bridge = self.runtime == "docker" and not has_root()
         pod_network = "are on Docker's bridge" if on_docker_bridge else "share this machine's network"
@@ -207,7 +207,7 @@ class Spec:
     def rootless_limitations(self) -> str:
         if not self.rootless:
             return ""
-        from minik8s.componentbase.linux import cgroups
+        from minik8s.componentbase.linux import cgroups  # most commands never get here
 
         has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
         limits = "" if has_cgroups else "no resource limits, and "

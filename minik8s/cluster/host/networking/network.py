@@ -199,9 +199,9 @@ def ensure(spec: Spec, owner: str) -> None:
     ensure_nodes(spec, spec.node_names)
     with configuring() as netlink:
         for subnet in _subnets(spec):
-            edge.reject_unassigned(netlink, subnet)
+            edge.reject_unassigned(netlink, subnet)  # or packets to unused addresses would take the default route
         _ensure_filter(spec, netlink)
-        tables = firewall.allow(spec)
+        tables = firewall.allow(spec)  # opens the host's own firewall for the bridge
     if tables and (problem := firewall_error(spec, tables)):
         raise ClusterError(problem)
 
