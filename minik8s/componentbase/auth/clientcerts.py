@@ -84,6 +84,8 @@ class ServerContext(ssl.SSLContext):
             anchors = [anchor.raw for pool in self._authorities.values() for anchor in pool]
             self._judging = paths.openssl_context(ssl.PROTOCOL_TLS_SERVER, anchors)
             self.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN | _NO_CHECK_TIME
+            self.num_tickets = 0  # a resumed session has neither the client's intermediates nor OpenSSL's path
+            self.options |= ssl.OP_NO_TICKET
             # Not through SSLContext's property, which makes four enums for each call.
             base: Any = ssl.SSLContext.__base__
             base._msg_callback.__set__(self, _on_message)
