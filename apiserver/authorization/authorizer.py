@@ -9,8 +9,7 @@ from collections.abc import Callable, Hashable, Iterator
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from minik8s.apimachinery import errors
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver._timeslice import set_direct, sliced
 from minik8s.apiserver.authorization import action as actions
@@ -31,7 +30,7 @@ T = TypeVar("T")
 #: Paths that anyone may read, as in upstream's ``system:public-info-viewer``.
 _PUBLIC_PATHS = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
 MODES = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
-_ALL_RULES: Object = {
+_ALL_RULES: v1.SubjectRulesReviewStatus = {
     "resourceRules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}],
     "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}],
     "incomplete": False,
@@ -185,12 +184,12 @@ class Authorizer:
             resolution.missing = resolution.missing or (user, action)
         return decision or DENIED
 
-    def rules(self, user: User, namespace: str) -> Object:
+    def rules(self, user: User, namespace: str) -> v1.SubjectRulesReviewStatus:
         """Return the user's rules in a namespace, as the status of a ``SelfSubjectRulesReview``."""
         if self._always_allow and user.name != ANONYMOUS:
             return _ALL_RULES
         rules = self.rbac.rules_for(user, namespace)
-        status: Object = {
+        status: v1.SubjectRulesReviewStatus = {
             "resourceRules": [rule.json() for rule in rules if rule.resources],
             "nonResourceRules": [rule.json() for rule in rules if rule.urls],
             "incomplete": False,

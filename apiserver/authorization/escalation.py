@@ -7,8 +7,9 @@ Upstream: the ``policybased`` storage in ``pkg/registry/rbac``.
 """
 
 from collections.abc import Iterable
+from typing import cast
 
-from minik8s.apimachinery import errors
+from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
@@ -70,7 +71,7 @@ class Escalation(Plugin):
         bind = Action("bind", reference.get("apiGroup", ""), plural, "", attributes.namespace, name)
         if await self._authorizer.permits(attributes.user, bind):
             return
-        rules = self._authorizer.rbac.role(binding_of(obj).role)
+        rules = self._authorizer.rbac.role(binding_of(cast(v1.RoleBinding, obj)).role)
         if rules is None:
             resource = lookup(GROUP, "v1", plural)
             assert resource is not None, f"{plural} is a row of the resource table"

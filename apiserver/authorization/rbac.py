@@ -7,8 +7,8 @@ binding changes, which is rare compared to requests.
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rules import Rule
 from minik8s.apiserver.user import User
@@ -47,7 +47,7 @@ class Binding:
         return f"{self.role_kind.lower()}.{GROUP} {quote(self.role[1])} not found"
 
 
-def binding_of(obj: Object) -> Binding:
+def binding_of(obj: v1.RoleBinding) -> Binding:
     metadata = obj["metadata"]
     role_ref = obj["roleRef"]
     namespace = metadata.get("namespace") or ""
@@ -112,7 +112,7 @@ class Rbac:
         """Drop the cached rules and decisions of all users."""
         self._user_rules.clear()
 
-    def put_role(self, obj: Object) -> None:
+    def put_role(self, obj: v1.Role) -> None:
         metadata = obj["metadata"]
         rules = tuple(Rule.from_json(r) for r in obj.get("rules") or ())
         self._roles[metadata.get("namespace") or "", metadata["name"]] = rules
@@ -122,7 +122,7 @@ class Rbac:
         self._roles.pop(key, None)
         self._user_rules.clear()
 
-    def put_binding(self, obj: Object) -> None:
+    def put_binding(self, obj: v1.RoleBinding) -> None:
         binding = binding_of(obj)
         self.remove_binding(binding.key)
         self._bindings[binding.key] = binding

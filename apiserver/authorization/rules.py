@@ -7,10 +7,10 @@ import functools
 import itertools
 import operator
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 
 class Rule(NamedTuple):
@@ -23,12 +23,12 @@ class Rule(NamedTuple):
     urls: tuple[str, ...] = ()
 
     @classmethod
-    def from_json(cls, obj: Object) -> "Rule":
+    def from_json(cls, obj: ReadOnlyObject) -> "Rule":
         """Build a rule from its JSON form."""
         fields = ("verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs")
         return cls(*(tuple(obj.get(field) or ()) for field in fields))
 
-    def json(self) -> Object:
+    def json(self) -> Any:
         """Return the rule's JSON form, omitting empty fields except ``verbs``."""
         pairs = (("apiGroups", self.groups), ("resources", self.resources), ("resourceNames", self.names))
         obj: Object = {field: list(values) for field, values in pairs if values}

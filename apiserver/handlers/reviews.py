@@ -176,7 +176,7 @@ async def _rules_review(request: Request, context: Context, review: Object) -> O
     if not namespace:
         raise errors.bad_request("no namespace on request")
     review.update(metadata={}, spec={})  # upstream answers with a new object
-    return context.authorizer.rules(request.user, namespace)
+    return dict(context.authorizer.rules(request.user, namespace))
 
 
 _EVALUATORS: dict[str, Evaluator] = {

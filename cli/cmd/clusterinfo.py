@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, pretty_json
@@ -44,7 +44,7 @@ async def dump(session: Session, options: ClusterInfoDumpOptions) -> int:
     return 0
 
 
-def _dump_object(options: ClusterInfoDumpOptions, name: str, obj: Object) -> None:
+def _dump_object(options: ClusterInfoDumpOptions, name: str, obj: ReadOnlyObject) -> None:
     text = printing.dump_yaml(obj) if options.output == "yaml" else pretty_json(obj, sort=False) + "\n"
     _dump_text(options, f"{name}.{options.output}", text)
 

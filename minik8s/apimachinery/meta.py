@@ -6,43 +6,25 @@ These are pure functions on plain dicts, shared by the API server, the controlle
 import time
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
-from typing import Any, TypedDict
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
+from minik8s.apimachinery import v1
 from minik8s.componentbase.world import current_world
 
 #: Any API object, as plain JSON, so that a round trip loses no field.
 Object = dict[str, Any]
 #: For a parameter that is only read. It also accepts the TypedDicts of :mod:`.v1`.
 ReadOnlyObject = Mapping[str, Any]
+#: An object of the kind that a generic class or function is given, as in ``Informer[v1.Pod]``. By default, Object.
+if TYPE_CHECKING:
+    import typing_extensions  # typing has defaults from Python 3.13
 
+    ObjectT = typing_extensions.TypeVar("ObjectT", bound=ReadOnlyObject, default=Object)
+else:
+    ObjectT = TypeVar("ObjectT")
 
-class OwnerReference(TypedDict, total=False):
-    apiVersion: str
-    kind: str
-    name: str
-    uid: str
-    controller: bool
-    blockOwnerDeletion: bool
-
-
-class ObjectMeta(TypedDict, total=False):
-    """The type of an object's ``metadata``, for static type checking."""
-
-    name: str
-    generateName: str
-    namespace: str
-    uid: str
-    resourceVersion: str
-    generation: int
-    creationTimestamp: str
-    deletionTimestamp: str
-    deletionGracePeriodSeconds: int
-    labels: dict[str, str]
-    annotations: dict[str, str]
-    ownerReferences: list[OwnerReference]
-    finalizers: list[str]
-    managedFields: list[Object]
-
+ObjectMeta = v1.ObjectMeta
+OwnerReference = v1.OwnerReference
 
 # Upstream leaves out vowels and look-alikes, so that no generated name spells a word.
 _SUFFIX_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
@@ -53,6 +35,19 @@ _LAST_SECOND = 253402300799
 
 FOREGROUND_FINALIZER = "foregroundDeletion"
 ORPHAN_FINALIZER = "orphan"
+
+
+# --- fields -----------------------------------------------------------------------------------------------------
+
+
+def omit_empty(fields: ObjectT, *keep: str) -> ObjectT:
+    """Return a copy without the fields that are zero or empty, as Go's ``omitempty`` does, except those in ``keep``."""
+    return cast(ObjectT, {key: value for key, value in fields.items() if value or key in keep})
+
+
+def pick(fields: ObjectT, *keys: str) -> ObjectT:
+    """Return a copy with only these fields, as far as they are present."""
+    return cast(ObjectT, {key: fields[key] for key in keys if key in fields})
 
 
 # --- time -------------------------------------------------------------------------------------------------------
@@ -222,8 +217,8 @@ def remove_finalizer(obj: Object, finalizer: str) -> bool:
 # --- conditions -------------------------------------------------------------------------------------------------
 
 
-def get_condition(obj: ReadOnlyObject, condition_type: str) -> dict[str, Any] | None:
-    conditions: Iterable[dict[str, Any]] = (obj.get("status") or {}).get("conditions") or ()
+def get_condition(obj: ReadOnlyObject, condition_type: str) -> v1.Condition | None:
+    conditions: Iterable[v1.Condition] = (obj.get("status") or {}).get("conditions") or ()
     return next((c for c in conditions if c.get("type") == condition_type), None)
 
 
@@ -232,12 +227,12 @@ def condition_is_true(obj: ReadOnlyObject, condition_type: str) -> bool:
     return condition is not None and condition.get("status") == "True"
 
 
-def set_condition(status: dict[str, Any], condition: dict[str, Any], now: str | None = None) -> bool:
+def set_condition(status: v1.StatusWithConditions | Object, condition: v1.Condition | Object, now: str | None = None) -> bool:
     """Add or replace a condition in ``status.conditions``. Return whether anything other than a timestamp changed.
 
     ``lastTransitionTime`` is updated only when the condition's status changes.
     """
-    conditions: list[dict[str, Any]] = status.setdefault("conditions", [])
+    conditions: list[Any] = status.setdefault("conditions", [])
     i = next((i for i, c in enumerate(conditions) if c.get("type") == condition["type"]), None)
     if i is None:
         conditions.append(
@@ -245,7 +240,7 @@ def set_condition(status: dict[str, Any], condition: dict[str, Any], now: str | 
         )
         return True
     old = conditions[i]
-    new = dict(condition)
+    new = condition.copy()
     if old.get("status") == new.get("status"):
         if "lastTransitionTime" in old:
             new["lastTransitionTime"] = old["lastTransitionTime"]
@@ -256,7 +251,7 @@ def set_condition(status: dict[str, Any], condition: dict[str, Any], now: str | 
     return changed
 
 
-def remove_condition(status: dict[str, Any], condition_type: str) -> bool:
+def remove_condition(status: v1.StatusWithConditions | Object, condition_type: str) -> bool:
     conditions = status.get("conditions") or []
     remaining = [c for c in conditions if c.get("type") != condition_type]
     if len(remaining) == len(conditions):

@@ -6,7 +6,7 @@ A selector is compiled into a predicate once, because the scheduler applies it t
 from collections.abc import Callable, Mapping, Sequence
 
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object, ReadOnlyObject
+from minik8s.apimachinery.meta import ReadOnlyObject
 
 #: Takes a node's labels and its name.
 NodePredicate = Callable[[Mapping[str, str], str], bool]
@@ -40,7 +40,7 @@ def compile_required(pod_spec: ReadOnlyObject) -> NodePredicate | None:
     return matches_both
 
 
-def compile_selector(selector: Object) -> NodePredicate:
+def compile_selector(selector: ReadOnlyObject) -> NodePredicate:
     """Compile a ``NodeSelector``, which matches if any of its terms does."""
     terms = [compile_term(term) for term in selector.get("nodeSelectorTerms") or ()]
     if len(terms) == 1:
@@ -48,7 +48,7 @@ def compile_selector(selector: Object) -> NodePredicate:
     return lambda labels, name: any(term(labels, name) for term in terms)
 
 
-def compile_term(term: Object) -> NodePredicate:
+def compile_term(term: ReadOnlyObject) -> NodePredicate:
     """Compile a ``NodeSelectorTerm``, which needs all of its expressions and fields. An empty one matches nothing."""
     label_tests = [(expression["key"], _compile_test(expression)) for expression in term.get("matchExpressions") or ()]
     name_tests = [_compile_test(field) for field in term.get("matchFields") or () if field["key"] == "metadata.name"]
@@ -64,7 +64,7 @@ def compile_term(term: Object) -> NodePredicate:
     return matches_term
 
 
-def _compile_test(requirement: Object) -> _ValuePredicate:
+def _compile_test(requirement: ReadOnlyObject) -> _ValuePredicate:
     """Compile a ``NodeSelectorRequirement``. One that is malformed matches nothing."""
     operator = requirement.get("operator")
     values: Sequence[str] = requirement.get("values") or ()

@@ -10,7 +10,7 @@ from typing import Any, overload
 
 from minik8s.apimachinery import hollow
 from minik8s.apimachinery.addresses import network as parse_network
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 Network = IPv4Network | IPv6Network
 #: The annotation of a Node whose kubelet reads the other Nodes with a separate credential.
@@ -19,7 +19,7 @@ HAS_CREDENTIAL = "minik8s.io/network-credential"
 FORMER_BINDING = "minik8s:node-routes"
 
 
-def needs_former_binding(node: Object) -> bool:
+def needs_former_binding(node: ReadOnlyObject) -> bool:
     """Return whether a Node has one of our kubelets that would lose its routes without :data:`FORMER_BINDING`."""
     metadata = node["metadata"]
     version = ((node.get("status") or {}).get("nodeInfo") or {}).get("kubeletVersion") or ""
@@ -36,10 +36,10 @@ def is_default_binding(binding: Object) -> bool:
 
 
 @overload
-def claimed(node: Object) -> IPv4Network | None: ...
+def claimed(node: ReadOnlyObject) -> IPv4Network | None: ...
 @overload
-def claimed(node: Object, family: int) -> Network | None: ...
-def claimed(node: Object, family: int = 4) -> Network | None:
+def claimed(node: ReadOnlyObject, family: int) -> Network | None: ...
+def claimed(node: ReadOnlyObject, family: int = 4) -> Network | None:
     """Return the Node's pod CIDR of the given IP family (4 or 6), or None."""
     spec = node.get("spec") or {}
     networks = (parse_network(cidr, family) for cidr in spec.get("podCIDRs") or [spec.get("podCIDR")])
@@ -47,19 +47,23 @@ def claimed(node: Object, family: int = 4) -> Network | None:
 
 
 @overload
-def granted(nodes: Iterable[Object], cluster: IPv4Network | None, first: str = "") -> dict[str, IPv4Network]: ...
+def granted(
+    nodes: Iterable[ReadOnlyObject], cluster: IPv4Network | None, first: str = ""
+) -> dict[str, IPv4Network]: ...
 @overload
 def granted(
-    nodes: Iterable[Object], cluster: Network | None, first: str = "", *, family: int
+    nodes: Iterable[ReadOnlyObject], cluster: Network | None, first: str = "", *, family: int
 ) -> dict[str, Network]: ...
-def granted(nodes: Iterable[Object], cluster: Network | None, first: str = "", family: int = 4) -> dict[str, Any]:
+def granted(
+    nodes: Iterable[ReadOnlyObject], cluster: Network | None, first: str = "", family: int = 4
+) -> dict[str, Any]:
     """Return the accepted pod CIDR of each node, by name. If two overlap, the older Node wins.
 
     ``cluster`` is the cluster CIDR of the same ``family``, or None to allow any. The Node named ``first`` takes
     precedence over all others.
     """
 
-    def seniority(node: Object) -> tuple[bool, str, str]:
+    def seniority(node: ReadOnlyObject) -> tuple[bool, str, str]:
         meta = node.get("metadata") or {}
         return meta.get("name") != first, meta.get("creationTimestamp") or "", meta.get("name") or ""
 

@@ -17,7 +17,7 @@ Amounts = dict[str, Quantity]
 N = TypeVar("N", int, Quantity)
 
 
-def aggregate_resources(spec: ReadOnlyObject, resources_of: Callable[[Object], dict[str, N]]) -> dict[str, N]:
+def aggregate_resources(spec: ReadOnlyObject, resources_of: Callable[[Any], dict[str, N]]) -> dict[str, N]:
     """Return a pod's effective resources: the sum over its containers, or the peak during initialization if that is
     larger.
 
@@ -50,12 +50,12 @@ def aggregate_resources(spec: ReadOnlyObject, resources_of: Callable[[Object], d
     return total
 
 
-def of_containers(spec: Object, which: str) -> Amounts:
+def of_containers(spec: ReadOnlyObject, which: str) -> Amounts:
     """Return the aggregated ``requests`` or ``limits`` of the containers, ignoring pod-level resources."""
     return aggregate_resources({**spec, "resources": None}, lambda container: _of_container(container, which, {}))
 
 
-def is_sidecar(container: Object) -> bool:
+def is_sidecar(container: ReadOnlyObject) -> bool:
     """Report whether an init container is a sidecar (``restartPolicy: Always``)."""
     return container.get("restartPolicy") == "Always"
 
@@ -76,7 +76,7 @@ def raise_to(total: dict[str, N], least: Mapping[str, N]) -> None:
 # -- exact --------------------------------------------------------------------------------------------
 
 
-def pod_requests(pod: Object, *, resized: bool = False) -> Amounts:
+def pod_requests(pod: ReadOnlyObject, *, resized: bool = False) -> Amounts:
     """Return a pod's total resource requests, including its overhead.
 
     With ``resized``, each container counts with the largest of its requests in the spec and those that its status
@@ -88,7 +88,7 @@ def pod_requests(pod: Object, *, resized: bool = False) -> Amounts:
     return total
 
 
-def pod_limits(pod: Object, *, resized: bool = False) -> Amounts:
+def pod_limits(pod: ReadOnlyObject, *, resized: bool = False) -> Amounts:
     """Return a pod's total limits. Overhead is added only to limits that are set and non-zero."""
     statuses = _statuses(pod) if resized else {}
     total = aggregate_resources(pod["spec"], lambda container: _of_container(container, "limits", statuses))
@@ -103,7 +103,7 @@ def amounts(given: Mapping[str, str] | None) -> Amounts:
     return {name: quantity.parse(text) for name, text in (given or {}).items()}
 
 
-def _of_container(container: Object, field: str, statuses: dict[str, Object]) -> Amounts:
+def _of_container(container: ReadOnlyObject, field: str, statuses: dict[str, Object]) -> Amounts:
     resources = amounts((container.get("resources") or {}).get(field))
     status = statuses.get(container.get("name", ""))
     if status is not None:
@@ -113,7 +113,7 @@ def _of_container(container: Object, field: str, statuses: dict[str, Object]) ->
     return resources
 
 
-def _statuses(pod: Object) -> dict[str, Object]:
+def _statuses(pod: ReadOnlyObject) -> dict[str, Object]:
     """Return the container statuses that report resources, by container name."""
     status = pod.get("status") or {}
     containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
@@ -138,7 +138,7 @@ def whole_amounts(given: Mapping[str, Any] | None) -> dict[str, int]:
 _COMPUTE = ("cpu", "memory")
 
 
-def qos_class(spec: Object) -> str:
+def qos_class(spec: ReadOnlyObject) -> str:
     """Return the pod's QoS class: ``Guaranteed`` if all limits equal the requests, ``BestEffort`` if none is set, else
     ``Burstable``.
 

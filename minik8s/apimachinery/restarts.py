@@ -1,11 +1,11 @@
 """The container restart decision, shared by the kubelet and the API server's status validation."""
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 RESTART_ALL = "RestartAllContainers"
 
 
-def restarts(container: Object, pod_policy: str, exit_code: int) -> bool:
+def restarts(container: ReadOnlyObject, pod_policy: str, exit_code: int) -> bool:
     """Report whether a container that exited with ``exit_code`` must be restarted.
 
     It is if one of its ``restartPolicyRules`` matches the exit code. Otherwise its own ``restartPolicy`` decides or,
@@ -17,7 +17,7 @@ def restarts(container: Object, pod_policy: str, exit_code: int) -> bool:
     return policy == "Always" or (policy == "OnFailure" and exit_code != 0)
 
 
-def matching_rule(container: Object, exit_code: int) -> Object | None:
+def matching_rule(container: ReadOnlyObject, exit_code: int) -> Object | None:
     """Return the first of the container's ``restartPolicyRules`` that matches the exit code."""
     rules: list[Object] = container.get("restartPolicyRules") or []
     for rule in rules:
@@ -30,7 +30,7 @@ def matching_rule(container: Object, exit_code: int) -> Object | None:
     return None
 
 
-def could_restart_all(pod_spec: Object) -> bool:
+def could_restart_all(pod_spec: ReadOnlyObject) -> bool:
     """Report whether any container has a rule that restarts the whole pod, and so also completed containers."""
     containers = (*(pod_spec.get("initContainers") or ()), *(pod_spec.get("containers") or ()))
     rules = (rule for container in containers for rule in container.get("restartPolicyRules") or ())

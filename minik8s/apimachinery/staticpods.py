@@ -5,7 +5,7 @@ A static pod must run without the API server, and a kubelet must gain no access 
 
 from collections.abc import Iterator
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 #: Volume sources that need no API object, unless they have a ``secretRef``. Any other source counts as a reference.
 _SELF_CONTAINED = frozenset((
@@ -32,12 +32,12 @@ _RESOURCES = {
 }
 
 
-def referenced_resource(spec: Object) -> str:
+def referenced_resource(spec: ReadOnlyObject) -> str:
     """Return a resource that a pod's spec refers to, such as ``secrets``, or "" if it refers to none."""
     return next(_referenced_resources(spec), "")
 
 
-def _referenced_resources(spec: Object) -> Iterator[str]:
+def _referenced_resources(spec: ReadOnlyObject) -> Iterator[str]:
     if spec.get("serviceAccountName"):
         yield "serviceaccounts"
     if any(secret.get("name") for secret in spec.get("imagePullSecrets") or ()):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery.meta import Object, ReadOnlyObject
+from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
 
 
 def tolerates(toleration: ReadOnlyObject, key: str, value: str, effect: str) -> bool:
@@ -17,7 +17,7 @@ def tolerates(toleration: ReadOnlyObject, key: str, value: str, effect: str) -> 
     return operator == "Exists" or (operator == "Equal" and (toleration.get("value") or "") == value)
 
 
-def matching(tolerations: Iterable[Object], taint: ReadOnlyObject) -> list[Object]:
+def matching(tolerations: Iterable[ObjectT], taint: ReadOnlyObject) -> list[ObjectT]:
     """Return the tolerations that tolerate a Node's ``taint``."""
     key = taint["key"]
     value = taint.get("value") or ""

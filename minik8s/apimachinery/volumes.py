@@ -42,7 +42,7 @@ def claims_of(pod: ReadOnlyObject) -> dict[str, str]:
     return claims
 
 
-def ephemeral_claim(pod: ReadOnlyObject, volume: Object) -> str:
+def ephemeral_claim(pod: ReadOnlyObject, volume: ReadOnlyObject) -> str:
     """Return the name of the claim that is created for a pod's ephemeral volume."""
     return f"{meta.name(pod)}-{volume['name']}"
 

@@ -9,7 +9,8 @@ import contextlib
 import logging
 from collections import OrderedDict
 
-from minik8s.apimachinery.meta import Object, ReadOnlyObject, now_rfc3339
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject, now_rfc3339, omit_empty
 from minik8s.componentbase.tokenbucket import TokenBucket
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
@@ -27,10 +28,10 @@ _CACHE_TTL = 3600.0  # the server's default --event-ttl
 _EXPIRE_SECONDS = 120.0
 
 
-def reference(obj: ReadOnlyObject) -> Object:
+def reference(obj: ReadOnlyObject) -> v1.ObjectReference:
     """Return an ObjectReference to ``obj``, which must have kind and apiVersion."""
     meta = obj["metadata"]
-    fields = {
+    fields: v1.ObjectReference = {
         "kind": obj["kind"],
         "namespace": meta.get("namespace"),
         "name": meta["name"],
@@ -38,7 +39,7 @@ def reference(obj: ReadOnlyObject) -> Object:
         "apiVersion": obj["apiVersion"],
         "resourceVersion": meta.get("resourceVersion"),
     }
-    return {key: value for key, value in fields.items() if value}
+    return omit_empty(fields)
 
 
 class EventRecorder:
@@ -110,7 +111,7 @@ class EventRecorder:
         except asyncio.QueueFull:
             self._drop(reason, message)
 
-    def _new_event(self, involved: Object, type_: str, reason: str, message: str) -> Object:
+    def _new_event(self, involved: v1.ObjectReference, type_: str, reason: str, message: str) -> Object:
         timestamp = now_rfc3339()
         # The name must be new even if the clock has not advanced, or the server rejects the event as a duplicate.
         self._last_nanoseconds = max(int(current_world().time() * 1e9), self._last_nanoseconds + 1)

@@ -3,7 +3,8 @@
 Upstream: ``client-go/tools/cache``.
 
 Handlers run synchronously on the event loop, in order, after the cache has changed; they should only enqueue keys.
-Cached objects are shared: copy one (``copy.deepcopy``) before changing it.
+Cached objects are shared: copy one (``copy.deepcopy``) before changing it. An annotation such as
+``Informer[v1.Pod]`` tells mypy their kind.
 
 A lost watch resumes from the last resourceVersion. If that has expired (410), the reflector lists again and the
 difference becomes add, update and delete calls, so a handler never misses a final state.
@@ -14,9 +15,10 @@ import asyncio
 import builtins
 import logging
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from typing import Any, Generic
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ObjectT, ReadOnlyObject
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.componentbase.world import current_world
@@ -25,11 +27,12 @@ from minik8s.kubeclient.wire import TransportError
 
 log = logging.getLogger(__name__)
 
-AddHandler = Callable[[Object], None]
-UpdateHandler = Callable[[Object, Object], None]
-DeleteHandler = Callable[[Object], None]
-IndexFunction = Callable[[Object], Iterable[str]]
-Transform = Callable[[Object], Object]
+AddHandler = Callable[[ObjectT], None]
+UpdateHandler = Callable[[ObjectT, ObjectT], None]
+DeleteHandler = Callable[[ObjectT], None]
+IndexFunction = Callable[[ObjectT], Iterable[str]]
+#: Trims an object of any kind, and returns it.
+Transform = Callable[[Any], Any]
 
 #: 0.1 s doubling to 5 s, each give or take 20%.
 _RETRY = Backoff(0.08, 4.0, jitter=0.5)
@@ -39,7 +42,7 @@ _PAGE_SIZE = 500
 _SLICE_SIZE = 200
 
 
-def key_of(obj: Object) -> str:
+def key_of(obj: ReadOnlyObject) -> str:
     """Return an object's cache key: ``namespace/name``, or ``name`` if it is cluster-scoped."""
     meta = obj["metadata"]
     namespace = meta.get("namespace")
@@ -52,7 +55,7 @@ def split_key(key: str) -> tuple[str, str]:
     return namespace, name
 
 
-class Reflector(abc.ABC):
+class Reflector(abc.ABC, Generic[ObjectT]):
     """Lists and watches one resource, and feeds the results to the store that a subclass provides.
 
     ``transform`` trims each object before it is stored. ``failed_at`` is the event loop's time of the last failed list
@@ -61,7 +64,7 @@ class Reflector(abc.ABC):
 
     def __init__(
         self,
-        resource: ResourceClient,
+        resource: ResourceClient[ObjectT],
         *,
         namespace: str | None = None,
         label_selector: str = "",
@@ -77,18 +80,18 @@ class Reflector(abc.ABC):
         self.failed_at = float("-inf")
 
     @abc.abstractmethod
-    def _replace(self, objects: dict[str, Object]) -> None:
+    def _replace(self, objects: dict[str, ObjectT]) -> None:
         """Make the store hold exactly the objects of a new list, given by key."""
 
     @abc.abstractmethod
-    def _apply(self, type_: str, obj: Object) -> None:
+    def _apply(self, type_: str, obj: ObjectT) -> None:
         """Apply an ADDED, MODIFIED or DELETED event to the store."""
 
-    def _unchanged(self, obj: Object) -> Object | None:
+    def _unchanged(self, obj: ObjectT) -> ObjectT | None:
         """Return the stored object if it is the listed ``obj`` at the same version, so that a relist holds no copy."""
         return None
 
-    async def _replace_in_slices(self, objects: dict[str, Object]) -> None:
+    async def _replace_in_slices(self, objects: dict[str, ObjectT]) -> None:
         """Do what ``_replace`` does. A store that may be large lets other tasks run meanwhile."""
         self._replace(objects)
 
@@ -129,10 +132,10 @@ class Reflector(abc.ABC):
 
     async def _relist(self) -> None:
         # Not resourceVersion=0: a server ignores the limit with that, and decoding one large response blocks the loop.
-        objects: dict[str, Object] = {}
+        objects: dict[str, ObjectT] = {}
         continue_token = ""
         while True:
-            page = await self.resource.list(
+            page: v1.List[Any] = await self.resource.list(
                 self.namespace, limit=_PAGE_SIZE, continue_=continue_token, **self._selectors
             )
             kind = page["kind"].removesuffix("List")
@@ -142,7 +145,7 @@ class Reflector(abc.ABC):
                 item.setdefault("kind", kind)
                 item = self._unchanged(item) or (self._transform(item) if self._transform else item)
                 objects[key_of(item)] = item
-            continue_token = page["metadata"].get("continue")
+            continue_token = page["metadata"].get("continue", "")
             if not continue_token:
                 break
         await self._replace_in_slices(objects)
@@ -161,17 +164,17 @@ class Reflector(abc.ABC):
             self.resource_version = version
 
 
-class Lister:
+class Lister(Generic[ObjectT]):
     """Reads from an informer's cache: by key, by namespace or by index.
 
     Upstream: ``cache.Indexer`` and the generated listers.
     """
 
     def __init__(self) -> None:
-        self._objects: dict[str, Object] = {}
-        self._indexes: dict[str, tuple[IndexFunction, dict[str, dict[str, None]]]] = {}
+        self._objects: dict[str, ObjectT] = {}
+        self._indexes: dict[str, tuple[IndexFunction[ObjectT], dict[str, dict[str, None]]]] = {}
 
-    def add_index(self, name: str, function: IndexFunction) -> None:
+    def add_index(self, name: str, function: IndexFunction[ObjectT]) -> None:
         """Add an index: ``by_index(name, value)`` then returns the objects for which ``function`` yields ``value``."""
         entries: dict[str, dict[str, None]] = {}
         self._indexes[name] = (function, entries)
@@ -179,7 +182,7 @@ class Lister:
             for value in function(obj):
                 entries.setdefault(value, {})[key] = None
 
-    def get(self, key: str) -> Object | None:
+    def get(self, key: str) -> ObjectT | None:
         """Return the object with this key, or None."""
         return self._objects.get(key)
 
@@ -187,7 +190,7 @@ class Lister:
         """Return the number of objects: all, or those that ``by_index(name, value)`` returns."""
         return len(self._indexes[name][1].get(value, ()) if name else self._objects)
 
-    def list(self, namespace: str | None = None) -> "builtins.list[Object]":
+    def list(self, namespace: str | None = None) -> "builtins.list[ObjectT]":
         """Return all objects, or those of one namespace."""
         if namespace is None:
             return list(self._objects.values())
@@ -197,7 +200,7 @@ class Lister:
         """Iterate over the keys of all objects."""
         return iter(self._objects)
 
-    def by_index(self, name: str, value: str) -> "builtins.list[Object]":
+    def by_index(self, name: str, value: str) -> "builtins.list[ObjectT]":
         """Return the objects that have ``value`` in the index ``name``."""
         return [self._objects[key] for key in self._indexes[name][1].get(value, ())]
 
@@ -205,7 +208,7 @@ class Lister:
         """Return all values of an index that have at least one object."""
         return set(self._indexes[name][1])
 
-    def _store(self, key: str, obj: Object | None, old: Object | None) -> None:
+    def _store(self, key: str, obj: ObjectT | None, old: ObjectT | None) -> None:
         """Replace ``old`` by ``obj`` in the cache and its indexes. Either may be None."""
         if obj is None:
             del self._objects[key]
@@ -226,12 +229,12 @@ class Lister:
                 entries.setdefault(value, {})[key] = None
 
 
-class Informer(Reflector, Lister):
+class Informer(Reflector[ObjectT], Lister[ObjectT]):
     """A reflector that keeps a cache and calls event handlers on every change. Upstream: ``SharedIndexInformer``."""
 
     def __init__(
         self,
-        resource: ResourceClient,
+        resource: ResourceClient[ObjectT],
         *,
         namespace: str | None = None,
         label_selector: str = "",
@@ -247,13 +250,15 @@ class Informer(Reflector, Lister):
             transform=transform,
         )
         Lister.__init__(self)
-        self._handlers: list[tuple[AddHandler | None, UpdateHandler | None, DeleteHandler | None]] = []
+        self._handlers: list[
+            tuple[AddHandler[ObjectT] | None, UpdateHandler[ObjectT] | None, DeleteHandler[ObjectT] | None]
+        ] = []
 
     def on(
         self,
-        add: AddHandler | None = None,
-        update: UpdateHandler | None = None,
-        delete: DeleteHandler | None = None,
+        add: AddHandler[ObjectT] | None = None,
+        update: UpdateHandler[ObjectT] | None = None,
+        delete: DeleteHandler[ObjectT] | None = None,
     ) -> None:
         """Register event handlers, called as ``add(obj)``, ``update(old, new)`` and ``delete(last known obj)``.
 
@@ -264,7 +269,9 @@ class Informer(Reflector, Lister):
             for obj in list(self._objects.values()):
                 add(obj)
 
-    async def on_in_slices(self, add: AddHandler, update: UpdateHandler, delete: DeleteHandler) -> None:
+    async def on_in_slices(
+        self, add: AddHandler[ObjectT], update: UpdateHandler[ObjectT], delete: DeleteHandler[ObjectT]
+    ) -> None:
         """Like ``on``, but let other tasks run while a large cache is passed to ``add``.
 
         The handlers must accept an update or deletion of an object that they have not seen, and an object added twice.
@@ -276,31 +283,31 @@ class Informer(Reflector, Lister):
             if not number % _SLICE_SIZE:
                 await asyncio.sleep(0)
 
-    def on_any(self, handler: Callable[[Object], None]) -> None:
+    def on_any(self, handler: Callable[[ObjectT], None]) -> None:
         """Register one handler for adds, updates and deletes. It gets the latest known object."""
         self.on(handler, lambda old, new: handler(new), handler)
 
-    def _unchanged(self, obj: Object) -> Object | None:
+    def _unchanged(self, obj: ObjectT) -> ObjectT | None:
         old = self._objects.get(key_of(obj))
         return old if old and old["metadata"]["resourceVersion"] == obj["metadata"]["resourceVersion"] else None
 
-    def _differences(self, objects: dict[str, Object]) -> Iterator[tuple[str, Object]]:
+    def _differences(self, objects: dict[str, ObjectT]) -> Iterator[tuple[str, ObjectT]]:
         for key in [k for k in self._objects if k not in objects]:
             yield "DELETED", self._objects[key]
         for obj in objects.values():
             yield "MODIFIED", obj
 
-    def _replace(self, objects: dict[str, Object]) -> None:
+    def _replace(self, objects: dict[str, ObjectT]) -> None:
         for type_, obj in self._differences(objects):
             self._apply(type_, obj)
 
-    async def _replace_in_slices(self, objects: dict[str, Object]) -> None:
+    async def _replace_in_slices(self, objects: dict[str, ObjectT]) -> None:
         for number, (type_, obj) in enumerate(self._differences(objects), 1):
             self._apply(type_, obj)
             if not number % _SLICE_SIZE:
                 await asyncio.sleep(0)
 
-    def _apply(self, type_: str, obj: Object) -> None:
+    def _apply(self, type_: str, obj: ObjectT) -> None:
         key = key_of(obj)
         old = self._objects.get(key)
         if type_ == "DELETED":
@@ -340,7 +347,7 @@ class InformerFactory:
     def __init__(self, client: Client, *, transform: Transform | None = None) -> None:
         self.client = client
         self._transform = transform
-        self._informers: dict[tuple[Any, ...], Informer] = {}
+        self._informers: dict[tuple[Any, ...], Informer[Any]] = {}
 
     def informer(
         self,
@@ -350,7 +357,7 @@ class InformerFactory:
         namespace: str | None = None,
         label_selector: str = "",
         field_selector: str = "",
-    ) -> Informer:
+    ) -> Informer[ObjectT]:
         """Return the shared informer for a resource and these filters, creating it if necessary."""
         key = (api_version, plural, namespace, label_selector, field_selector)
         if key not in self._informers:
@@ -363,7 +370,7 @@ class InformerFactory:
             )
         return self._informers[key]
 
-    def existing(self, api_version: str, plural: str) -> Informer | None:
+    def existing(self, api_version: str, plural: str) -> Informer[ObjectT] | None:
         """Return the unfiltered informer of a resource, if one was already requested."""
         return self._informers.get((api_version, plural, None, "", ""))
 

@@ -15,11 +15,12 @@ import socket
 import uuid
 from collections.abc import Awaitable, Callable
 
-from minik8s.apimachinery.meta import Object, now_micro
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import now_micro
 from minik8s.componentbase.options import LeaderElection
 from minik8s.componentbase.retrylog import RetryLog, describe
 from minik8s.componentbase.world import current_world
-from minik8s.kubeclient.rest import ApiError, Client
+from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
 from minik8s.kubeclient.wire import TransportError
 
 log = logging.getLogger(__name__)
@@ -75,7 +76,7 @@ class LeaderElector:
     ) -> None:
         if not lease_duration > renew_deadline > retry_period > 0:
             raise ValueError("want lease duration > renew deadline > retry period > 0")
-        self._leases = client.resource("coordination.k8s.io/v1", "leases")
+        self._leases: ResourceClient[v1.Lease] = client.resource("coordination.k8s.io/v1", "leases")
         self._retries = RetryLog(log, client.config.server)
         self._name = name
         self._namespace = namespace
@@ -85,7 +86,7 @@ class LeaderElector:
         self._renew_deadline = renew_deadline
         self._retry_period = retry_period
         self._sole_candidate = sole_candidate
-        self._lease: Object | None = None
+        self._lease: v1.Lease | None = None
         self._observed_at = 0.0
         self.is_leader = False
 
@@ -171,7 +172,7 @@ class LeaderElector:
         self._lease = await self._leases.update(self._renewed(current))
         return True
 
-    def _new_lease(self) -> Object:
+    def _new_lease(self) -> v1.Lease:
         now = now_micro()
         return {
             "apiVersion": "coordination.k8s.io/v1",
@@ -186,22 +187,27 @@ class LeaderElector:
             },
         }
 
-    def _renewed(self, lease: Object) -> Object:
-        spec = dict(lease["spec"])
+    def _renewed(self, lease: v1.Lease) -> v1.Lease:
+        spec: v1.LeaseSpec = {**lease["spec"]}
         now = now_micro()
         if spec.get("holderIdentity") != self.identity:
             spec["acquireTime"] = now
             spec["leaseTransitions"] = (spec.get("leaseTransitions") or 0) + 1
-        spec.update(
-            holderIdentity=self.identity, leaseDurationSeconds=max(1, round(self._lease_duration)), renewTime=now
-        )
+        spec["holderIdentity"] = self.identity
+        spec["leaseDurationSeconds"] = max(1, round(self._lease_duration))
+        spec["renewTime"] = now
         return {**lease, "spec": spec}
 
     async def _release(self) -> None:
         lease = self._lease
         if lease is None or lease["spec"].get("holderIdentity") != self.identity:
             return
-        spec = {**lease["spec"], "holderIdentity": "", "leaseDurationSeconds": 1, "renewTime": now_micro()}
+        spec: v1.LeaseSpec = {
+            **lease["spec"],
+            "holderIdentity": "",
+            "leaseDurationSeconds": 1,
+            "renewTime": now_micro(),
+        }
         try:
             async with asyncio.timeout(2):
                 await self._leases.update({**lease, "spec": spec})

@@ -1,11 +1,12 @@
 """A REST client for the Kubernetes API, over JSON. Upstream: ``client-go/rest`` and ``client-go/dynamic``.
 
     client = Client(Config.load(path))
-    pods = client.resource("v1", "pods")
+    pods: ResourceClient[v1.Pod] = client.resource("v1", "pods")
     pod = await pods.get("web-0", "default")
     async for event in pods.watch("default", resource_version=rv): ...
 
-Objects are plain dicts. Any non-2xx response raises :class:`ApiError` with the server's Status.
+Objects are plain dicts; the annotation only tells mypy their kind. Any non-2xx response raises :class:`ApiError` with
+the server's Status.
 """
 
 import contextlib
@@ -13,10 +14,11 @@ import copy
 import logging
 from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Generic, NamedTuple
 from urllib.parse import quote
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ObjectT
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.formats import jsontext
 from minik8s.componentbase.tracing import tracehooks
@@ -42,7 +44,7 @@ class ApiError(Exception):
     It has the HTTP ``code``, a ``reason`` such as ``NotFound``, a ``message``, and the whole ``status``.
     """
 
-    def __init__(self, code: int, status: Object) -> None:
+    def __init__(self, code: int, status: v1.Status) -> None:
         self.code = code
         self.status = status
         self.reason: str = status.get("reason") or ""
@@ -76,11 +78,11 @@ class ApiError(Exception):
         return any(cause.get("reason") == "NamespaceTerminating" for cause in causes)
 
 
-class WatchEvent(NamedTuple):
+class WatchEvent(NamedTuple, Generic[ObjectT]):
     """One event of a watch. ``type`` is ADDED, MODIFIED, DELETED or BOOKMARK; an ERROR raises :class:`ApiError`."""
 
     type: str
-    object: Object
+    object: ObjectT
 
 
 class Client:
@@ -124,7 +126,7 @@ class Client:
         """Close the connections."""
         await self._http.close()
 
-    def resource(self, api_version: str, plural: str, *, metadata_only: bool = False) -> "ResourceClient":
+    def resource(self, api_version: str, plural: str, *, metadata_only: bool = False) -> "ResourceClient[ObjectT]":
         """Return a client for one resource. With ``metadata_only``, reads return PartialObjectMetadata."""
         return ResourceClient(self, api_version, plural, metadata_only=metadata_only)
 
@@ -247,7 +249,7 @@ class Client:
         params: Mapping[str, Any],
         headers: Mapping[str, str] | None = None,
         read_timeout: float | None = None,
-    ) -> AsyncIterator[WatchEvent]:
+    ) -> AsyncIterator[WatchEvent[Any]]:
         """Yield the events of a watch until the server ends the stream."""
         tail = b""
         async for chunk in self.stream(path, params=params, headers=headers, read_timeout=read_timeout):
@@ -267,7 +269,7 @@ class Client:
                     yield WatchEvent(event["type"], event["object"])
 
 
-class ResourceClient:
+class ResourceClient(Generic[ObjectT]):
     """The API verbs for one resource. Omit ``namespace`` for cluster-scoped kinds and to list across namespaces.
 
     With ``metadata_only``, reads ask for :data:`PARTIAL_METADATA`.
@@ -299,7 +301,7 @@ class ResourceClient:
         *,
         subresource: str | None = None,
         resource_version: str = "",
-    ) -> Object:
+    ) -> ObjectT:
         """Return one object. Raises ApiError if it does not exist."""
         params = {"resourceVersion": resource_version}
         path = self.path(namespace, name, subresource)
@@ -314,7 +316,7 @@ class ResourceClient:
         resource_version: str = "",
         limit: int = 0,
         continue_: str = "",
-    ) -> Object:
+    ) -> v1.List[ObjectT]:
         """List objects and return the List object. As upstream, its items have no kind."""
         params = {
             "labelSelector": label_selector,
@@ -337,7 +339,7 @@ class ResourceClient:
         field_selector: str = "",
         timeout_seconds: int = 0,
         bookmarks: bool = True,
-    ) -> AsyncIterator[WatchEvent]:
+    ) -> AsyncIterator[WatchEvent[ObjectT]]:
         """Yield events after ``resource_version`` until the server ends the stream. An ERROR raises ApiError."""
         params = {
             "watch": "true",
@@ -356,12 +358,12 @@ class ResourceClient:
 
     async def create(
         self,
-        obj: Object,
+        obj: ObjectT,
         namespace: str | None = None,
         *,
         name: str | None = None,
         subresource: str | None = None,
-    ) -> Object:
+    ) -> ObjectT:
         """POST an object and return the server's response. ``namespace`` defaults to the object's own.
 
         To POST to a subresource, such as ``pods/web-0/binding`` or ``serviceaccounts/x/token``, pass the parent
@@ -370,13 +372,13 @@ class ResourceClient:
         namespace = namespace or obj.get("metadata", {}).get("namespace")
         return await self.client.json("POST", self.path(namespace, name, subresource), body=obj)
 
-    async def update(self, obj: Object, *, subresource: str | None = None) -> Object:
+    async def update(self, obj: ObjectT, *, subresource: str | None = None) -> ObjectT:
         """Replace an object. Fails with 409 unless ``metadata.resourceVersion`` is current or empty."""
         meta = obj["metadata"]
         path = self.path(meta.get("namespace"), meta["name"], subresource)
         return await self.client.json("PUT", path, body=obj)
 
-    async def update_status(self, obj: Object) -> Object:
+    async def update_status(self, obj: ObjectT) -> ObjectT:
         """Replace the object's status, and return the stored object."""
         return await self.update(obj, subresource="status")
 
@@ -390,7 +392,7 @@ class ResourceClient:
         subresource: str | None = None,
         field_manager: str = "",
         force: bool = False,
-    ) -> Object:
+    ) -> ObjectT:
         """Patch an object, by default with a JSON merge patch, and return the stored object."""
         params = {"fieldManager": field_manager, "force": "true" if force else ""}
         path = self.path(namespace, name, subresource)
@@ -407,14 +409,15 @@ class ResourceClient:
         resource_version: str | None = None,
     ) -> Object:
         """Delete an object. ``uid`` and ``resource_version`` are preconditions."""
-        options: Object = {"kind": "DeleteOptions", "apiVersion": "v1"}
+        options: v1.DeleteOptions = {"kind": "DeleteOptions", "apiVersion": "v1"}
         if grace_period_seconds is not None:
             options["gracePeriodSeconds"] = grace_period_seconds
         if propagation_policy:
             options["propagationPolicy"] = propagation_policy
-        preconditions = {k: v for k, v in (("uid", uid), ("resourceVersion", resource_version)) if v}
-        if preconditions:
-            options["preconditions"] = preconditions
+        if uid:
+            options.setdefault("preconditions", {})["uid"] = uid
+        if resource_version:
+            options.setdefault("preconditions", {})["resourceVersion"] = resource_version
         return await self.client.json("DELETE", self.path(namespace, name), body=options)
 
     async def delete_collection(
@@ -451,7 +454,7 @@ def _retry_after(response: Response) -> float:
 def error_from_response(code: int, content: bytes) -> ApiError:
     """Build the ApiError for an error response, whether or not its body is a Status."""
     try:
-        status = jsontext.loads(content)
+        status: v1.Status | None = jsontext.loads(content)
     except ValueError:
         status = None
     if not isinstance(status, dict) or status.get("kind") != "Status":

@@ -141,7 +141,7 @@ class Workload(Vertex):
         if self.is_settled or not (self.ref.kind == "Job" or is_observed(self.obj)):
             return None
         if condition := meta.get_condition(self.obj, "ReplicaFailure"):
-            return condition if condition.get("status") == "True" else None
+            return dict(condition) if condition.get("status") == "True" else None
         lacks_pods = self.ref.kind in ("StatefulSet", "DaemonSet") and len(self.pods) < self.wanted
         is_idle = self.ref.kind == "Job" and not self.status.get("active") and not self.status.get("conditions")
         return _current_refusal(self.facts.events(self.obj)) if lacks_pods or is_idle else None
@@ -199,7 +199,7 @@ class Deployment(Workload):
     def refusal(self) -> Object | None:
         condition = meta.get_condition(self.obj, "ReplicaFailure") or {}
         is_own = not self.newest and not self.is_settled and condition.get("status") == "True"
-        return condition if is_own else None
+        return dict(condition) if is_own else None
 
     def children(self) -> Iterator[Edge]:
         yield from self.to(self.newest)

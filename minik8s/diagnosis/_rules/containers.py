@@ -158,7 +158,7 @@ def ran_too_early(it: Container) -> Seen:
     """A pod failed for good to reach a server that became ready afterwards."""
     has_given_up = it.obj["status"].get("phase") == "Failed" and any(map(logs.is_network_error, it.errors))
     for server in it.servers if has_given_up else ():
-        ready = (meta.get_condition(server.obj, "Ready") or {}).get("lastTransitionTime", "")
+        ready = (meta.get_condition(server.obj, "Ready") or {}).get("lastTransitionTime") or ""
         if meta.condition_is_true(server.obj, "Ready") and ready > (it.ended.get("finishedAt") or ready):
             yield seen(server=server.ref, ready=ready)
 
