@@ -8,8 +8,7 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 
-from minik8s.apimachinery import meta, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, quantity, v1
 
 ZONE = "topology.kubernetes.io/zone"
 _MODE = "service.kubernetes.io/topology-mode"
@@ -23,12 +22,12 @@ class NoHints(Exception):
     """The endpoints cannot be divided among the zones. The text is that of upstream's event."""
 
 
-def is_auto(service: Object) -> bool:
+def is_auto(service: v1.Service) -> bool:
     annotations = meta.annotations(service)
     return annotations.get(_OLDER_MODE, annotations.get(_MODE)) in ("Auto", "auto")
 
 
-def capacity(node: Object) -> tuple[str, int] | None:
+def capacity(node: v1.Node) -> tuple[str, int] | None:
     """Return a node's zone and allocatable millicores, or None if it is not expected to have clients."""
     labels = meta.labels(node)
     if not _CONTROL_PLANE_LABELS.isdisjoint(labels) or not meta.condition_is_true(node, "Ready"):
@@ -36,7 +35,7 @@ def capacity(node: Object) -> tuple[str, int] | None:
     return labels.get(ZONE, ""), quantity.milli((node["status"].get("allocatable") or {}).get("cpu", 0))
 
 
-def add_hints(endpoints: list[Object], nodes: Iterable[Object]) -> None:
+def add_hints(endpoints: list[v1.Endpoint], nodes: Iterable[v1.Node]) -> None:
     """Give each of these ready endpoints of one address type a hint. Raises NoHints, and then changes none."""
     shares = _shares(len(endpoints), nodes)
     minimums = {zone: math.ceil(share / _MAX_LOAD) for zone, share in shares.items()}
@@ -49,7 +48,7 @@ def add_hints(endpoints: list[Object], nodes: Iterable[Object]) -> None:
     if not all(entry.get("zone") for entry in endpoints):
         raise NoHints("One or more endpoints do not have a zone specified")
 
-    serving: dict[str, list[Object]] = defaultdict(list, {zone: [] for zone in shares})
+    serving: dict[str, list[v1.Endpoint]] = defaultdict(list, {zone: [] for zone in shares})
     for entry in sorted(endpoints, key=lambda entry: entry["addresses"]):  # so that every sync decides alike
         serving[entry["zone"]].append(entry)
     while move := _next_move({zone: len(entries) for zone, entries in serving.items()}, shares, minimums):
@@ -60,7 +59,7 @@ def add_hints(endpoints: list[Object], nodes: Iterable[Object]) -> None:
             entry["hints"] = {"forZones": [{"name": zone}]}
 
 
-def _shares(total: int, nodes: Iterable[Object]) -> dict[str, float]:
+def _shares(total: int, nodes: Iterable[v1.Node]) -> dict[str, float]:
     """Divide ``total`` among the zones by their CPUs."""
     capacities = list(filter(None, map(capacity, nodes)))
     millicores: Counter[str] = Counter()

@@ -6,10 +6,10 @@ patches guarded by the object's uid. Upstream: ``pkg/controller/controller_ref_m
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, ObjectT, ReadOnlyObject
 from minik8s.apimachinery.selectors import NOTHING, Selector
 from minik8s.kubeclient import ApiError, EventRecorder, ResourceClient
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
@@ -19,7 +19,7 @@ _MANAGED_BY = "minik8s.io/managed-by"
 _FEDERATED = "federation.minik8s.io/binding"
 
 
-def controller_index(obj: Object) -> list[str]:
+def controller_index(obj: ReadOnlyObject) -> list[str]:
     """Index an object by namespace and controller uid (empty for an orphan), for ``Informer.add_index``.
 
     The namespace is part of the key: otherwise a tenant's pods could pose as replicas of a set in another namespace.
@@ -28,7 +28,7 @@ def controller_index(obj: Object) -> list[str]:
     return [f"{meta.namespace(obj)}/{reference['uid'] if reference else ''}"]
 
 
-def is_managed_elsewhere(workload: Object) -> bool:
+def is_managed_elsewhere(workload: ReadOnlyObject) -> bool:
     """Return whether a workload is labelled as another controller's, such as the federation add-on's.
 
     Its own controller then creates nothing for it and leaves its status alone, as ``spec.managedBy`` does for a Job.
@@ -36,7 +36,7 @@ def is_managed_elsewhere(workload: Object) -> bool:
     return _MANAGED_BY in meta.labels(workload)
 
 
-def skip_if_managed_elsewhere(workload: Object, events: EventRecorder) -> bool:
+def skip_if_managed_elsewhere(workload: ReadOnlyObject, events: EventRecorder) -> bool:
     """Return :func:`is_managed_elsewhere`, and say so in an event unless the federation add-on has taken over."""
     if not is_managed_elsewhere(workload):
         return False
@@ -48,7 +48,7 @@ def skip_if_managed_elsewhere(workload: Object, events: EventRecorder) -> bool:
     return True
 
 
-def owned_index(owner: Object) -> str:
+def owned_index(owner: ReadOnlyObject) -> str:
     """Return the `controller_index` key of the objects that ``owner`` controls."""
     return f"{meta.namespace(owner)}/{meta.uid(owner)}"
 
@@ -103,21 +103,21 @@ class OwnerChanged(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class ControllerRefManager:
+class ControllerRefManager(Generic[ObjectT]):
     """Adopts and releases objects for one ``owner``.
 
     ``owners`` is the API client for the owner's kind, ``dependents`` the one for the owned kind. Adoption adds
     ``finalizers`` to the object, and release removes them.
     """
 
-    owner: Object
-    owners: ResourceClient
-    dependents: ResourceClient
+    owner: ReadOnlyObject
+    owners: ResourceClient[Any]
+    dependents: ResourceClient[ObjectT]
     finalizers: Sequence[str] = ()
 
     async def claim_objects(
-        self, selector: Selector, owned: Iterable[Object], orphans: Iterable[Object]
-    ) -> list[Object]:
+        self, selector: Selector, owned: Iterable[ObjectT], orphans: Iterable[ObjectT]
+    ) -> list[ObjectT]:
         """Adopt matching orphans, release owned objects that no longer match, and return what is owned afterwards."""
         terminating = meta.is_deleting(self.owner)
         claims = claim(
@@ -126,7 +126,7 @@ class ControllerRefManager:
         return await self.apply(claims, object_of=lambda item: item, wrap=lambda item: item)
 
     async def apply(
-        self, claims: Claims[T], *, object_of: Callable[[T], Object], wrap: Callable[[Object], T]
+        self, claims: Claims[T], *, object_of: Callable[[T], ObjectT], wrap: Callable[[ObjectT], T]
     ) -> list[T]:
         """Write the releases and adoptions in ``claims``, and return what is owned afterwards.
 
@@ -155,14 +155,14 @@ class ControllerRefManager:
         if meta.uid(live) != meta.uid(owner) or meta.is_deleting(live):
             raise OwnerChanged(f"{owner['kind']} {meta.key(owner)} is being deleted or was replaced")
 
-    async def adopt(self, obj: Object) -> Object | None:
+    async def adopt(self, obj: ObjectT) -> ObjectT | None:
         """Add the owner's controller reference to an object. Return the updated object, or None if it is gone."""
-        metadata: Object = {"ownerReferences": [meta.controller_reference(self.owner)], "uid": meta.uid(obj)}
+        metadata: v1.ObjectMeta = {"ownerReferences": [meta.controller_reference(self.owner)], "uid": meta.uid(obj)}
         if self.finalizers:
             metadata["finalizers"] = list(self.finalizers)
         return await self._patch(obj, metadata)
 
-    async def release(self, obj: Object) -> None:
+    async def release(self, obj: ObjectT) -> None:
         """Remove the owner's reference from an object."""
         metadata: Object = {
             "ownerReferences": [{"$patch": "delete", "uid": meta.uid(self.owner)}],
@@ -172,7 +172,7 @@ class ControllerRefManager:
             metadata["$deleteFromPrimitiveList/finalizers"] = list(self.finalizers)
         await self._patch(obj, metadata)
 
-    async def _patch(self, obj: Object, metadata: Object) -> Object | None:
+    async def _patch(self, obj: ObjectT, metadata: ReadOnlyObject) -> ObjectT | None:
         try:
             return await self.dependents.patch(
                 meta.name(obj), {"metadata": metadata}, meta.namespace(obj) or None, content_type=STRATEGIC_MERGE_PATCH

@@ -2,12 +2,13 @@
 ``pkg/controller/devicetainteviction``.
 """
 
-from minik8s.apimachinery import meta, resourceclaims
+from minik8s.apimachinery import meta, resourceclaims, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.tolerations import matching
 from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.podcontrol import evict
+from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 
@@ -51,11 +52,11 @@ class DeviceTaintEvictionController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         self.claims = self.watch(resourceclaims.API_VERSION, "resourceclaims")
         self.slices = self.watch(resourceclaims.API_VERSION, "resourceslices")
         self.rules = self.watch(resourceclaims.API_VERSION, "devicetaintrules")
-        self.api = self.client.resource("v1", "pods")
+        self.api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.events = context.recorder("device-taint-eviction")
         self.slices.add_index("tainted device", _tainted)
         self.pods.on_any(self._pod_changed)
@@ -63,7 +64,7 @@ class DeviceTaintEvictionController(BaseController):
         self.slices.on(self._slice_added, self._slice_updated)
         self.rules.on_any(lambda _: self._enqueue_all_pods())
 
-    def _pod_changed(self, pod: Object) -> None:
+    def _pod_changed(self, pod: v1.Pod) -> None:
         if pod["spec"].get("resourceClaims"):
             self.queue.add(key_of(pod))
 
@@ -98,7 +99,7 @@ class DeviceTaintEvictionController(BaseController):
         else:
             await self._evict(pod)
 
-    def _allocated_devices(self, pod: Object) -> list[Object]:
+    def _allocated_devices(self, pod: v1.Pod) -> list[Object]:
         """Return the allocation results of all claims that are reserved for the pod."""
         devices: list[Object] = []
         for name in resourceclaims.known_names(pod):
@@ -116,7 +117,7 @@ class DeviceTaintEvictionController(BaseController):
         taints += [rule["taint"] for rule in rules if resourceclaims.is_selected(rule.get("deviceSelector"), identity)]
         return [taint for taint in taints if taint["effect"] == "NoExecute"]
 
-    async def _evict(self, pod: Object) -> None:
+    async def _evict(self, pod: v1.Pod) -> None:
         self.events.event(pod, "Normal", "DeviceTaintManagerEviction", "Marking for deletion")
         message = "Device Taint manager: deleting due to NoExecute taint"
         await evict(self.api, pod, "DeletionByDeviceTaintManager", message, self.clock())

@@ -5,7 +5,7 @@ The API server's eviction subresource decrements that number. Upstream: ``pkg/co
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, OwnerReference
 from minik8s.controllers import pods
 from minik8s.controllers.dependents import selector_of
@@ -13,7 +13,7 @@ from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, S
 from minik8s.controllers.intorstr import scaled
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.throttle import SyncThrottle
-from minik8s.kubeclient import ApiError, labelindex
+from minik8s.kubeclient import ApiError, Informer, ResourceClient, labelindex
 from minik8s.kubeclient.informer import key_of
 
 #: How long an eviction that was allowed may take to show as a deleted pod.
@@ -31,7 +31,7 @@ _SCALES = {
 }
 
 
-def desired_healthy(budget: Object, count: int, scale: int) -> tuple[int, int]:
+def desired_healthy(budget: v1.PodDisruptionBudget, count: int, scale: int) -> tuple[int, int]:
     """Return ``(expectedPods, desiredHealthy)``. ``count`` is the number of existing pods, ``scale`` their controllers'
     desired replicas.
     """
@@ -45,7 +45,9 @@ def desired_healthy(budget: Object, count: int, scale: int) -> tuple[int, int]:
     return (0, 0) if min_available is None else (count, min_available)
 
 
-def status(budget: Object, selected: Iterable[Object], scale: int, now: float) -> tuple[Object, float | None]:
+def status(
+    budget: v1.PodDisruptionBudget, selected: Iterable[v1.Pod], scale: int, now: float
+) -> tuple[v1.PodDisruptionBudgetStatus, float | None]:
     """Return the PodDisruptionBudget's new status, and the seconds until the next ``disruptedPods`` entry expires (None
     if there is none).
 
@@ -64,7 +66,7 @@ def status(budget: Object, selected: Iterable[Object], scale: int, now: float) -
     healthy = sum(pods.is_ready(p) and not meta.is_deleting(p) and meta.name(p) not in disrupted for p in selected)
     expected, desired = desired_healthy(budget, len(selected), scale)
     allowed = max(0, healthy - desired) if expected > 0 else 0
-    new_status: Object = {
+    new_status: v1.PodDisruptionBudgetStatus = {
         "currentHealthy": healthy,
         "desiredHealthy": desired,
         "expectedPods": expected,
@@ -73,8 +75,8 @@ def status(budget: Object, selected: Iterable[Object], scale: int, now: float) -
     }
     if disrupted:
         new_status["disruptedPods"] = disrupted
-    new_status["conditions"] = [dict(c) for c in old_status.get("conditions") or ()]
-    condition = {
+    new_status["conditions"] = [c.copy() for c in old_status.get("conditions") or ()]
+    condition: v1.Condition = {
         "type": "DisruptionAllowed",
         "status": "True" if allowed else "False",
         "reason": "SufficientPods" if allowed else "InsufficientPods",
@@ -85,18 +87,28 @@ def status(budget: Object, selected: Iterable[Object], scale: int, now: float) -
     return new_status, recheck
 
 
-def failed_status(budget: Object, message: str, now: float) -> Object:
+def failed_status(budget: v1.PodDisruptionBudget, message: str, now: float) -> v1.PodDisruptionBudgetStatus:
     """Return a status that allows no disruptions, for when the expected pod count is unknown."""
-    new_status = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, **(budget.get("status") or {})}
-    new_status |= {"disruptionsAllowed": 0, "conditions": [dict(c) for c in new_status.get("conditions") or ()]}
-    condition: Object = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": message}
+    new_status: v1.PodDisruptionBudgetStatus = {
+        "currentHealthy": 0,
+        "desiredHealthy": 0,
+        "expectedPods": 0,
+        **(budget.get("status") or {}),
+    }
+    new_status |= {"disruptionsAllowed": 0, "conditions": [c.copy() for c in new_status.get("conditions") or ()]}
+    condition: v1.Condition = {
+        "type": "DisruptionAllowed",
+        "status": "False",
+        "reason": "SyncFailed",
+        "message": message,
+    }
     if new_status.get("observedGeneration"):
         condition["observedGeneration"] = new_status["observedGeneration"]
     meta.set_condition(new_status, condition, meta.format_time(now))
     return new_status
 
 
-def stale_at(pod: Object) -> float | None:
+def stale_at(pod: v1.Pod) -> float | None:
     """Return when an active pod's DisruptionTarget condition becomes stale, or None if it has none."""
     condition = meta.get_condition(pod, "DisruptionTarget")
     if condition is None or condition.get("status") != "True" or not pods.is_active(pod):
@@ -113,9 +125,9 @@ class DisruptionController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.budgets = self.watch("policy/v1", "poddisruptionbudgets")
+        self.budgets: Informer[v1.PodDisruptionBudget] = self.watch("policy/v1", "poddisruptionbudgets")
         self.budgets.add_index("namespace", lambda budget: [meta.namespace(budget)])
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         labelindex.index_labels(self.pods)
         served = {f"{r.api_version}/{r.plural}" for r in context.resources}
         self.scales = {
@@ -124,7 +136,7 @@ class DisruptionController(BaseController):
             if f"{api_version}/{plural}" in served
         }
         self.targets = ScaleClient(self.client, context.resources)
-        self.api = self.client.resource("policy/v1", "poddisruptionbudgets")
+        self.api: ResourceClient[v1.PodDisruptionBudget] = self.client.resource("policy/v1", "poddisruptionbudgets")
         self.events = context.recorder("controllermanager")
         self.throttle = SyncThrottle(self.queue)
         labelindex.index_selectors(self.budgets, lambda budget: labelindex.required_labels(selector_of(budget)))
@@ -135,7 +147,7 @@ class DisruptionController(BaseController):
         self.pods.on_any(self._watch_disruption)
         self.pods.on(self._enqueue_budgets, self._pod_updated, self._enqueue_budgets)
 
-    def _watch_disruption(self, pod: Object) -> None:
+    def _watch_disruption(self, pod: v1.Pod) -> None:
         if stale_at(pod) is not None:
             self.queue.add(_POD_KEY_PREFIX + key_of(pod))
 
@@ -144,12 +156,12 @@ class DisruptionController(BaseController):
             for budget in self.budgets.by_index("namespace", meta.namespace(new)):
                 self.queue.add(key_of(budget))
 
-    def _enqueue_budgets(self, pod: Object) -> None:
+    def _enqueue_budgets(self, pod: v1.Pod) -> None:
         for budget in labelindex.may_select(self.budgets, pod):
             if selector_of(budget).matches(meta.labels(pod)):
                 self.throttle.add(key_of(budget), (budget.get("status") or {}).get("expectedPods") or 0)
 
-    def _pod_updated(self, old: Object, new: Object) -> None:
+    def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         if meta.labels(old) != meta.labels(new):
             self._enqueue_budgets(old)
         elif _budget_inputs(old) == _budget_inputs(new):
@@ -164,12 +176,12 @@ class DisruptionController(BaseController):
         if when > self.clock():
             self.queue.add_after(key, when - self.clock())
             return
-        reset: Object = {
+        reset: v1.Condition = {
             "type": "DisruptionTarget",
             "status": "False",
             "lastTransitionTime": meta.format_time(self.clock()),
         }
-        reset["observedGeneration"] = pod["metadata"].get("generation")
+        reset["observedGeneration"] = pod["metadata"].get("generation", 0)
         conditions = [reset if c["type"] == reset["type"] else c for c in pod["status"]["conditions"]]
         await self.client.resource("v1", "pods").update_status(
             {**pod, "status": {**pod["status"], "conditions": conditions}}
@@ -202,7 +214,7 @@ class DisruptionController(BaseController):
                 if not error.not_found:
                     raise
 
-    async def _scale(self, budget: Object, selected: list[Object]) -> int:
+    async def _scale(self, budget: v1.PodDisruptionBudget, selected: list[v1.Pod]) -> int:
         """Return the sum of the desired replicas of the controllers of the ``selected`` pods.
 
         Return 0 if the budget has neither ``maxUnavailable`` nor a percentage ``minAvailable``, since only those
@@ -226,7 +238,7 @@ class DisruptionController(BaseController):
             replicas_by_uid[uid] = replicas
         return sum(replicas_by_uid.values())
 
-    async def _replicas(self, reference: OwnerReference, pod: Object) -> tuple[str, int]:
+    async def _replicas(self, reference: OwnerReference, pod: v1.Pod) -> tuple[str, int]:
         """Return the uid and desired replicas of a pod's controller. A ReplicaSet resolves to its Deployment."""
         namespace = meta.namespace(pod)
         missing = f'found no controllers for pod "{meta.name(pod)}"'
@@ -256,6 +268,6 @@ class DisruptionController(BaseController):
         return owner if owner is not None and meta.uid(owner) == reference["uid"] else None
 
 
-def _budget_inputs(pod: Object) -> tuple[bool, bool, OwnerReference | None]:
+def _budget_inputs(pod: v1.Pod) -> tuple[bool, bool, OwnerReference | None]:
     """Return the facts about a pod that a budget's status depends on, apart from its labels."""
     return pods.is_ready(pod), meta.is_deleting(pod), meta.controller_of(pod)

@@ -2,12 +2,11 @@
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.throttle import SyncThrottle
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 
 PortKey = tuple[tuple[str, str, int, str], ...]
 
@@ -18,15 +17,15 @@ OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 CAPACITY = 1000
 
 
-def target_port(pod: Object, port: Object) -> int | None:
+def target_port(pod: v1.Pod, port: v1.ServicePort) -> int | None:
     """Resolve a Service port's ``targetPort`` in this pod. Return None if the pod has no port of that name."""
     target = port.get("targetPort")
     if not isinstance(target, str):
         return target or port["port"]
-    spec = pod.get("spec") or {}
+    spec = pod["spec"]
     # Sidecars (init containers that keep running) may offer ports too.
     sidecars = (c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always")
-    for container in [*(spec.get("containers") or ()), *sidecars]:
+    for container in [*spec["containers"], *sidecars]:
         for container_port in container.get("ports") or ():
             if container_port.get("name") == target and container_port.get("protocol", "TCP") == port.get(
                 "protocol", "TCP"
@@ -35,7 +34,7 @@ def target_port(pod: Object, port: Object) -> int | None:
     return None
 
 
-def port_key(pod: Object, service: Object) -> PortKey:
+def port_key(pod: v1.Pod, service: v1.Service) -> PortKey:
     """Return a sorted tuple with ``(name, protocol, target port number, appProtocol)`` for each Service port that
     resolves in this pod. Pods with equal tuples are grouped together.
     """
@@ -47,19 +46,19 @@ def port_key(pod: Object, service: Object) -> PortKey:
     return tuple(sorted(ports))
 
 
-def is_headless(service: Object) -> bool:
+def is_headless(service: v1.Service) -> bool:
     return service["spec"].get("clusterIP") == "None"
 
 
-def shown_hostname(pod: Object, service: Object) -> str:
+def shown_hostname(pod: v1.Pod, service: v1.Service) -> str:
     """Return the pod's hostname if its ``subdomain`` names this Service, else an empty string."""
-    spec = pod.get("spec") or {}
+    spec = pod["spec"]
     if spec.get("subdomain") != meta.name(service):
         return ""
     return spec.get("hostname") or ""
 
 
-def ip_families(service: Object) -> list[str]:
+def ip_families(service: v1.Service) -> list[str]:
     families = service["spec"].get("ipFamilies")
     if families:
         return list(families)
@@ -67,20 +66,20 @@ def ip_families(service: Object) -> list[str]:
     return ["IPv6"] if ":" in cluster_ip else ["IPv4"]
 
 
-def pod_ip(pod: Object, family: str) -> str | None:
+def pod_ip(pod: v1.Pod, family: str) -> str | None:
     """Return the pod's address in this IP family, or None."""
     status = pod.get("status") or {}
     addresses = [entry.get("ip") for entry in status.get("podIPs") or ()] or [status.get("podIP")]
     return next((ip for ip in addresses if ip and (":" in ip) == (family == "IPv6")), None)
 
 
-def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], bool]:
+def subsets(service: v1.Service, members: Iterable[v1.Pod]) -> tuple[list[v1.EndpointSubset], bool]:
     """Return the Endpoints subsets, and whether they were truncated. Terminating pods appear only with
     ``publishNotReadyAddresses``.
     """
     publish = bool(service["spec"].get("publishNotReadyAddresses"))
     family = ip_families(service)[0]
-    groups: dict[PortKey, tuple[list[Object], list[Object]]] = {}
+    groups: dict[PortKey, tuple[list[v1.EndpointAddress], list[v1.EndpointAddress]]] = {}
     for pod in members:
         ip = pod_ip(pod, family)
         if ip is None or pods.is_terminal(pod) or (meta.is_deleting(pod) and not publish):
@@ -94,7 +93,7 @@ def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], b
     truncated = _truncate(list(groups.values()))
     all_subsets = []
     for ports, (ready, unready) in sorted(groups.items()):
-        subset: Object = {}
+        subset: v1.EndpointSubset = {}
         if ready:
             subset["addresses"] = sorted(ready, key=lambda a: (a["ip"], a["targetRef"]["uid"]))
         if unready:
@@ -105,7 +104,7 @@ def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], b
     return all_subsets, truncated
 
 
-def _truncate(groups: list[tuple[list[Object], list[Object]]]) -> bool:
+def _truncate(groups: list[tuple[list[v1.EndpointAddress], list[v1.EndpointAddress]]]) -> bool:
     """Truncate the addresses to ``CAPACITY``, dropping unready ones first. Return whether any were dropped."""
     room = CAPACITY
     total = sum(len(ready) + len(unready) for ready, unready in groups)
@@ -116,8 +115,8 @@ def _truncate(groups: list[tuple[list[Object], list[Object]]]) -> bool:
     return total > CAPACITY
 
 
-def _address(pod: Object, ip: str, service: Object) -> Object:
-    address: Object = {"ip": ip}
+def _address(pod: v1.Pod, ip: str, service: v1.Service) -> v1.EndpointAddress:
+    address: v1.EndpointAddress = {"ip": ip}
     if hostname := shown_hostname(pod, service):
         address["hostname"] = hostname
     if node := pods.node_name(pod):
@@ -126,19 +125,19 @@ def _address(pod: Object, ip: str, service: Object) -> Object:
     return address
 
 
-def target_reference(pod: Object) -> Object:
+def target_reference(pod: v1.Pod) -> v1.ObjectReference:
     return {"kind": "Pod", "namespace": meta.namespace(pod), "name": meta.name(pod), "uid": meta.uid(pod)}
 
 
-def _port(name: str, protocol: str, number: int, app_protocol: str) -> Object:
-    port: Object = {"name": name} if name else {}
-    port.update(port=number, protocol=protocol)
+def _port(name: str, protocol: str, number: int, app_protocol: str) -> v1.EndpointPort:
+    port: v1.EndpointPort = {"name": name} if name else {}
+    port.update({"port": number, "protocol": protocol})
     if app_protocol:
         port["appProtocol"] = app_protocol
     return port
 
 
-def wanted(service: Object, members: Iterable[Object], current: Object | None) -> Object | None:
+def wanted(service: v1.Service, members: Iterable[v1.Pod], current: v1.Endpoints | None) -> v1.Endpoints | None:
     """Return the Endpoints object to write, or None if the current one is up to date."""
     new_subsets, truncated = subsets(service, members)
     labels = {k: v for k, v in meta.labels(service).items() if k != HEADLESS}
@@ -152,8 +151,8 @@ def wanted(service: Object, members: Iterable[Object], current: Object | None) -
         same = (current.get("subsets") or []) == new_subsets and meta.labels(current) == labels
         if same and meta.annotations(current) == annotations:
             return None
-    metadata: Object = dict(current["metadata"]) if current else {}
-    metadata.update(name=meta.name(service), namespace=meta.namespace(service), labels=labels)
+    metadata: v1.ObjectMeta = current["metadata"].copy() if current else {}
+    metadata.update({"name": meta.name(service), "namespace": meta.namespace(service), "labels": labels})
     metadata["annotations"] = annotations
     return {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": new_subsets}
 
@@ -164,11 +163,11 @@ class EndpointsController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.services = self.watch("v1", "services")
-        self.endpoints = self.watch("v1", "endpoints")
+        self.services: Informer[v1.Service] = self.watch("v1", "services")
+        self.endpoints: Informer[v1.Endpoints] = self.watch("v1", "endpoints")
         self.throttle = SyncThrottle(self.queue)
         self.members = self.watch_service_pods(lambda key: self.throttle.add(key, self.members.count(key)))
-        self.api = self.client.resource("v1", "endpoints")
+        self.api: ResourceClient[v1.Endpoints] = self.client.resource("v1", "endpoints")
         self.endpoints.on(delete=lambda endpoints: self.queue.add(meta.key(endpoints)))
 
     async def reconcile(self, key: str) -> None:

@@ -9,8 +9,8 @@ A ``PortKey`` is a pod's ports for a Service, as sorted tuples of name, protocol
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers import _topologyhints, pods
 from minik8s.controllers.endpoints import (
     HEADLESS,
@@ -24,7 +24,7 @@ from minik8s.controllers.endpoints import (
 )
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.throttle import SyncThrottle
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 MAX_ENDPOINTS = 100
@@ -40,17 +40,17 @@ _RESERVED_LABELS = frozenset({SERVICE_NAME, MANAGED_BY, HEADLESS})
 
 @dataclass
 class Changes:
-    create: list[Object] = field(default_factory=list)
-    update: list[Object] = field(default_factory=list)
-    delete: list[Object] = field(default_factory=list)
+    create: list[v1.EndpointSlice] = field(default_factory=list)
+    update: list[v1.EndpointSlice] = field(default_factory=list)
+    delete: list[v1.EndpointSlice] = field(default_factory=list)
 
 
-def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Object:
+def endpoint(pod: v1.Pod, ip: str, service: v1.Service, zones: dict[str, str]) -> v1.Endpoint:
     """Build the EndpointSlice endpoint for a pod's address ``ip``. ``zones`` maps node names to their topology zone."""
     serving = pods.is_ready(pod)
     terminating = meta.is_deleting(pod)
     publish = bool(service["spec"].get("publishNotReadyAddresses"))
-    entry: Object = {
+    entry: v1.Endpoint = {
         "addresses": [ip],
         "conditions": {
             "ready": publish or (serving and not terminating),
@@ -70,7 +70,7 @@ def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Ob
     return entry
 
 
-def _hints(service: Object, entry: Object) -> Object:
+def _hints(service: v1.Service, entry: v1.Endpoint) -> v1.EndpointHints:
     """Return the topology hints that the Service's ``trafficDistribution`` implies for a ready endpoint.
 
     There are none if the older topology annotation is set to Auto, since it takes precedence.
@@ -78,7 +78,7 @@ def _hints(service: Object, entry: Object) -> Object:
     if _topologyhints.is_auto(service):
         return {}
     preference = service["spec"].get("trafficDistribution")
-    hints = {}
+    hints: v1.EndpointHints = {}
     if preference in ("PreferClose", "PreferSameZone", "PreferSameNode") and entry.get("zone"):
         hints["forZones"] = [{"name": entry["zone"]}]
     if preference == "PreferSameNode" and entry.get("nodeName"):
@@ -87,10 +87,10 @@ def _hints(service: Object, entry: Object) -> Object:
 
 
 def desired(
-    service: Object, members: Iterable[Object], zones: dict[str, str]
-) -> dict[tuple[str, PortKey], dict[str, Object]]:
+    service: v1.Service, members: Iterable[v1.Pod], zones: dict[str, str]
+) -> dict[tuple[str, PortKey], dict[str, v1.Endpoint]]:
     """Return the desired endpoints by pod uid, grouped by address type and ports. A slice holds only one group."""
-    groups: dict[tuple[str, PortKey], dict[str, Object]] = {}
+    groups: dict[tuple[str, PortKey], dict[str, v1.Endpoint]] = {}
     families = ip_families(service)
     for pod in members:
         if pods.is_terminal(pod):
@@ -107,17 +107,17 @@ def desired(
     return groups
 
 
-def ports_of(key: PortKey) -> list[Object]:
+def ports_of(key: PortKey) -> list[v1.EndpointPort]:
     ports = []
     for name, protocol, number, app_protocol in key:
-        port: Object = {"name": name, "port": number, "protocol": protocol}
+        port: v1.EndpointPort = {"name": name, "port": number, "protocol": protocol}
         if app_protocol:
             port["appProtocol"] = app_protocol
         ports.append(port)
     return ports
 
 
-def group_of(existing: Object) -> tuple[str, PortKey]:
+def group_of(existing: v1.EndpointSlice) -> tuple[str, PortKey]:
     ports = [
         (p.get("name") or "", p.get("protocol", "TCP"), p.get("port") or 0, p.get("appProtocol") or "")
         for p in existing.get("ports") or ()
@@ -125,7 +125,7 @@ def group_of(existing: Object) -> tuple[str, PortKey]:
     return existing["addressType"], tuple(sorted(ports))
 
 
-def labels_for(service: Object) -> dict[str, str]:
+def labels_for(service: v1.Service) -> dict[str, str]:
     labels = {k: v for k, v in meta.labels(service).items() if k not in _RESERVED_LABELS}
     labels[SERVICE_NAME] = meta.name(service)
     labels[MANAGED_BY] = MANAGER
@@ -135,11 +135,11 @@ def labels_for(service: Object) -> dict[str, str]:
 
 
 def reconcile(
-    service: Object, existing: Sequence[Object], groups: dict[tuple[str, PortKey], dict[str, Object]]
+    service: v1.Service, existing: Sequence[v1.EndpointSlice], groups: dict[tuple[str, PortKey], dict[str, v1.Endpoint]]
 ) -> Changes:
     changes = Changes()
     labels = labels_for(service)
-    by_group: dict[tuple[str, PortKey], list[Object]] = {}
+    by_group: dict[tuple[str, PortKey], list[v1.EndpointSlice]] = {}
     for endpoint_slice in existing:
         group = group_of(endpoint_slice)
         # A slice of an earlier Service of this name is about to be garbage collected.
@@ -153,7 +153,7 @@ def reconcile(
     return changes
 
 
-def reuse_deleted(changes: Changes, owner: Object) -> None:
+def reuse_deleted(changes: Changes, owner: ReadOnlyObject) -> None:
     """Turn each pair of a deletion and a creation in ``changes`` into one update, so that watchers see no gap.
 
     Only slices of the same address type are paired, because that field is immutable.
@@ -167,7 +167,7 @@ def reuse_deleted(changes: Changes, owner: Object) -> None:
         if (spare := next(reusable, None)) is not None:
             changes.delete.remove(spare)
             changes.create.remove(new_slice)
-            identity = {key: spare["metadata"][key] for key in _IDENTITY_FIELDS if key in spare["metadata"]}
+            identity = meta.pick(spare["metadata"], *_IDENTITY_FIELDS)
             changes.update.append({**new_slice, "metadata": {**new_slice["metadata"], **identity}})
 
 
@@ -175,16 +175,16 @@ def reuse_deleted(changes: Changes, owner: Object) -> None:
 class _Draft:
     """An existing slice, and the endpoints that it is going to hold."""
 
-    existing: Object
-    endpoints: list[Object] = field(default_factory=list)
+    existing: v1.EndpointSlice
+    endpoints: list[v1.Endpoint] = field(default_factory=list)
     changed: bool = False
 
 
 def _reconcile_group(
-    service: Object,
+    service: v1.Service,
     group: tuple[str, PortKey],
-    existing: list[Object],
-    endpoints: dict[str, Object],
+    existing: list[v1.EndpointSlice],
+    endpoints: dict[str, v1.Endpoint],
     labels: dict[str, str],
     changes: Changes,
 ) -> None:
@@ -213,7 +213,7 @@ def _reconcile_group(
         if not draft.endpoints and (endpoints or draft.existing is not existing[0]):
             changes.delete.append(draft.existing)
         elif draft.changed or meta.labels(draft.existing) != labels:
-            metadata = {**draft.existing["metadata"], "labels": labels}
+            metadata: v1.ObjectMeta = {**draft.existing["metadata"], "labels": labels}
             changes.update.append({**draft.existing, "metadata": metadata, "endpoints": draft.endpoints})
     if not existing and not to_add:
         changes.create.append(_new_slice(service, group, [], labels))
@@ -221,7 +221,9 @@ def _reconcile_group(
         changes.create.append(_new_slice(service, group, to_add[start : start + MAX_ENDPOINTS], labels))
 
 
-def _new_slice(service: Object, group: tuple[str, PortKey], endpoints: list[Object], labels: dict[str, str]) -> Object:
+def _new_slice(
+    service: v1.Service, group: tuple[str, PortKey], endpoints: list[v1.Endpoint], labels: dict[str, str]
+) -> v1.EndpointSlice:
     address_type, ports = group
     return {
         "apiVersion": "discovery.k8s.io/v1",
@@ -244,32 +246,32 @@ class EndpointSliceTracker:
     def __init__(self, loop: BaseController, manager: str) -> None:
         self._queue = loop.queue
         self._manager = manager
-        self._api = loop.client.resource("discovery.k8s.io/v1", "endpointslices")
-        self._informer = loop.watch("discovery.k8s.io/v1", "endpointslices")
+        self._api: ResourceClient[v1.EndpointSlice] = loop.client.resource("discovery.k8s.io/v1", "endpointslices")
+        self._informer: Informer[v1.EndpointSlice] = loop.watch("discovery.k8s.io/v1", "endpointslices")
         self._informer.add_index(manager, self._service_keys)
         self._informer.on(lambda new: self._on_update(new, new), self._on_update, self._on_delete)
         # By Service: the resourceVersion of each slice written, until the cache shows it (or something newer).
         self._pending_versions: dict[str, dict[str, int]] = {}
 
-    def _service_keys(self, endpoint_slice: Object) -> list[str]:
+    def _service_keys(self, endpoint_slice: v1.EndpointSlice) -> list[str]:
         """Index a slice by its Service's key, if this controller manages it."""
         labels = meta.labels(endpoint_slice)
         if labels.get(MANAGED_BY) != self._manager or SERVICE_NAME not in labels:
             return []
         return [f"{meta.namespace(endpoint_slice)}/{labels[SERVICE_NAME]}"]
 
-    def _on_update(self, old: Object, new: Object) -> None:
+    def _on_update(self, old: v1.EndpointSlice, new: v1.EndpointSlice) -> None:
         """Enqueue the slice's Service, unless the update is our own write."""
         for key in dict.fromkeys((*self._service_keys(old), *self._service_keys(new))):
             if self._pending_versions.get(key, {}).get(key_of(new)) != int(new["metadata"]["resourceVersion"]):
                 self._queue.add(key)
 
-    def _on_delete(self, endpoint_slice: Object) -> None:
+    def _on_delete(self, endpoint_slice: v1.EndpointSlice) -> None:
         for key in self._service_keys(endpoint_slice):
             self._pending_versions.get(key, {}).pop(key_of(endpoint_slice), None)
             self._queue.add(key)
 
-    def slices_of(self, key: str) -> list[Object] | None:
+    def slices_of(self, key: str) -> list[v1.EndpointSlice] | None:
         """Return a Service's slices. If the cache is behind our writes, requeue the key and return None."""
         for slice_key, version in self._pending_versions.get(key, {}).items():
             cached = self._informer.get(slice_key)
@@ -302,7 +304,7 @@ class EndpointSliceTracker:
             # Deleted concurrently; wait for the watch event.
             self._queue.add_after(key, _STALE_CACHE_DELAY)
 
-    def _record_version(self, pending_versions: dict[str, int], endpoint_slice: Object) -> None:
+    def _record_version(self, pending_versions: dict[str, int], endpoint_slice: v1.EndpointSlice) -> None:
         pending_versions[key_of(endpoint_slice)] = int(endpoint_slice["metadata"]["resourceVersion"])
 
 
@@ -312,10 +314,10 @@ class EndpointSliceController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.services = self.watch("v1", "services")
+        self.services: Informer[v1.Service] = self.watch("v1", "services")
         self.slices = EndpointSliceTracker(self, MANAGER)
         self.events = context.recorder("endpoint-slice-controller")
-        self.nodes = self.watch("v1", "nodes")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
         self.pods = self.watch_pods()
         self.throttle = SyncThrottle(self.queue)
         # The pods that each Service selects. The throttle delays a Service's sync in proportion to their number.
@@ -323,11 +325,11 @@ class EndpointSliceController(BaseController):
         self.services.add_index("topology", lambda service: ["Auto"] if _topologyhints.is_auto(service) else [])
         self.nodes.on(self._rebalance_zones, self._node_updated, self._rebalance_zones)
 
-    def _rebalance_zones(self, _node: Object) -> None:
+    def _rebalance_zones(self, _node: v1.Node) -> None:
         for service in self.services.by_index("topology", "Auto"):
             self.throttle.add(key_of(service), self.nodes.count())  # its sync looks at every Node
 
-    def _node_updated(self, old: Object, new: Object) -> None:
+    def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
         if _topologyhints.capacity(old) != _topologyhints.capacity(new):
             self._rebalance_zones(new)
         if meta.labels(old).get(ZONE) != meta.labels(new).get(ZONE):
@@ -358,7 +360,11 @@ class EndpointSliceController(BaseController):
         await self.slices.apply(key, reconcile(service, existing, groups))
 
     def _balance_zones(
-        self, service: Object, family: str, groups: dict[tuple[str, PortKey], dict[str, Object]], existing: list[Object]
+        self,
+        service: v1.Service,
+        family: str,
+        groups: dict[tuple[str, PortKey], dict[str, v1.Endpoint]],
+        existing: list[v1.EndpointSlice],
     ) -> None:
         """Add zone hints to the ready endpoints of one IP family in ``groups``, and say so in an event."""
         entries = [entry for group, by_uid in groups.items() if group[0] == family for entry in by_uid.values()]

@@ -8,8 +8,8 @@ cluster.
 import ipaddress
 from typing import NamedTuple
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers.endpoints import PortKey
 from minik8s.controllers.endpointslice import (
     MANAGED_BY,
@@ -20,6 +20,7 @@ from minik8s.controllers.endpointslice import (
     ports_of,
 )
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.kubeclient import Informer
 
 MANAGER = "endpointslicemirroring-controller.k8s.io"
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
@@ -38,26 +39,26 @@ class Mirrored(NamedTuple):
     - ``over_limit``: how many were skipped because they exceed the limit per subset.
     """
 
-    groups: dict[Group, list[Object]]
+    groups: dict[Group, list[v1.Endpoint]]
     invalid: int
     over_limit: int
 
 
-def wanted(endpoints: Object) -> bool:
+def wanted(endpoints: v1.Endpoints) -> bool:
     """Return whether the Endpoints object should be mirrored: it has not opted out, and is no election lock."""
     return meta.labels(endpoints).get(SKIP_MIRROR) != "true" and _LEADER not in meta.annotations(endpoints)
 
 
-def mirrored(endpoints: Object, limit: int) -> Mirrored:
+def mirrored(endpoints: v1.Endpoints, limit: int) -> Mirrored:
     """Convert an Endpoints object to EndpointSlice endpoints, keeping at most ``limit`` addresses per subset."""
-    groups: dict[Group, dict[tuple[str, str, str], Object]] = {}
+    groups: dict[Group, dict[tuple[str, str, str], v1.Endpoint]] = {}
     invalid = 0
     over_limit = 0
     for subset in endpoints.get("subsets") or ():
         ports = _port_key(subset)
         taken = 0
-        for field in ("addresses", "notReadyAddresses"):
-            for address in subset.get(field) or ():
+        for addresses, ready in ((subset.get("addresses"), True), (subset.get("notReadyAddresses"), False)):
+            for address in addresses or ():
                 family = _family(address["ip"])
                 members = groups.setdefault((family, ports), {})
                 if not family:
@@ -68,13 +69,13 @@ def mirrored(endpoints: Object, limit: int) -> Mirrored:
                     taken += 1
                     target = address.get("targetRef") or {}
                     identity = (address["ip"], target.get("namespace", ""), target.get("name", ""))
-                    members.setdefault(identity, _endpoint(address, ready=field == "addresses"))
+                    members.setdefault(identity, _endpoint(address, ready=ready))
     return Mirrored(
         {group: list(members.values()) for group, members in groups.items() if members}, invalid, over_limit
     )
 
 
-def _port_key(subset: Object) -> PortKey:
+def _port_key(subset: v1.EndpointSubset) -> PortKey:
     ports = [
         (p.get("name") or "", p.get("protocol", "TCP"), p["port"], p.get("appProtocol") or "")
         for p in subset.get("ports") or ()
@@ -89,12 +90,18 @@ def _family(address: str) -> str:
         return ""
 
 
-def _endpoint(address: Object, *, ready: bool) -> Object:
-    copied = {f: address[f] for f in ("targetRef", "nodeName", "hostname") if address.get(f)}
-    return {"addresses": [address["ip"]], "conditions": {"ready": ready}, **copied}
+def _endpoint(address: v1.EndpointAddress, *, ready: bool) -> v1.Endpoint:
+    copied: v1.Endpoint = {
+        "targetRef": address.get("targetRef", {}),
+        "nodeName": address.get("nodeName", ""),
+        "hostname": address.get("hostname", ""),
+    }
+    return {"addresses": [address["ip"]], "conditions": {"ready": ready}, **meta.omit_empty(copied)}
 
 
-def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, list[Object]]) -> Changes:
+def reconcile(
+    endpoints: v1.Endpoints, existing: list[v1.EndpointSlice], groups: dict[Group, list[v1.Endpoint]]
+) -> Changes:
     """Return the changes that make the ``existing`` EndpointSlices mirror ``groups``, with one slice for each
     combination of address type and ports. A slice that is no longer needed is reused for a new group of the same
     address type.
@@ -103,17 +110,16 @@ def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, lis
     labels = {**meta.labels(endpoints), SERVICE_NAME: meta.name(endpoints), MANAGED_BY: MANAGER}
     annotations = {k: v for k, v in meta.annotations(endpoints).items() if k not in _NOT_COPIED}
     unplaced = dict(groups)
-    spare: list[Object] = []
+    spare: list[v1.EndpointSlice] = []
     for endpoint_slice in existing:
         members = unplaced.pop(group_of(endpoint_slice), None)
         current = (endpoint_slice.get("endpoints"), meta.labels(endpoint_slice), meta.annotations(endpoint_slice))
         if members is None:
             spare.append(endpoint_slice)
         elif current != (members, labels, annotations):
-            metadata = {**endpoint_slice["metadata"], "labels": labels, "annotations": annotations}
+            metadata: v1.ObjectMeta = {**endpoint_slice["metadata"], "labels": labels, "annotations": annotations}
             changes.update.append({**endpoint_slice, "metadata": metadata, "endpoints": members})
     for (family, ports), members in unplaced.items():
-        endpoint_slice = {"addressType": family, "ports": ports_of(ports), "endpoints": members}
         reused = next((s for s in spare if s["addressType"] == family), None)
         if reused is None:
             metadata = {
@@ -124,8 +130,14 @@ def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, lis
         else:
             spare.remove(reused)
             metadata = reused["metadata"]
-        endpoint_slice["metadata"] = {**metadata, "labels": labels, "annotations": annotations}
-        endpoint_slice |= {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice"}
+        endpoint_slice = {
+            "addressType": family,
+            "ports": ports_of(ports),
+            "endpoints": members,
+            "metadata": {**metadata, "labels": labels, "annotations": annotations},
+            "apiVersion": "discovery.k8s.io/v1",
+            "kind": "EndpointSlice",
+        }
         writes = changes.create if reused is None else changes.update
         writes.append(endpoint_slice)
     changes.delete += spare
@@ -138,15 +150,15 @@ class EndpointSliceMirroringController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.services = self.watch("v1", "services")
-        self.endpoints = self.watch("v1", "endpoints")
+        self.services: Informer[v1.Service] = self.watch("v1", "services")
+        self.endpoints: Informer[v1.Endpoints] = self.watch("v1", "endpoints")
         self.slices = EndpointSliceTracker(self, MANAGER)
         self.events = context.recorder("endpoint-slice-mirroring-controller")
         self.max_per_subset = context.options.mirroring_max_endpoints_per_subset
         self.services.on(self._changed, lambda old, new: self._changed(new), self._changed)
         self.endpoints.on_any(self._changed)
 
-    def _changed(self, obj: Object) -> None:
+    def _changed(self, obj: ReadOnlyObject) -> None:
         """Enqueue a changed Service or Endpoints object, unless the Service has a selector and no mirrored slices."""
         key = meta.key(obj)
         service = self.services.get(key)
@@ -167,7 +179,7 @@ class EndpointSliceMirroringController(BaseController):
         self._record_event(endpoints, converted)
         await self.slices.apply(key, reconcile(endpoints, existing, converted.groups))
 
-    def _record_event(self, endpoints: Object, converted: Mirrored) -> None:
+    def _record_event(self, endpoints: v1.Endpoints, converted: Mirrored) -> None:
         if converted.invalid:
             message = f"Skipped {converted.invalid} invalid IP addresses when mirroring to EndpointSlices"
             self.events.event(endpoints, "Warning", "InvalidIPAddress", message)

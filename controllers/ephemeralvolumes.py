@@ -2,11 +2,11 @@
 ``pkg/controller/volume/ephemeral``.
 """
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.apimachinery import meta, v1, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.volumeprotection import index_claims
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer
 from minik8s.kubeclient.informer import key_of
 
 
@@ -14,7 +14,7 @@ class ForeignClaim(Exception):
     """A claim with the required name exists, but the pod does not own it."""
 
 
-def claim_for(pod: Object, volume: Object) -> Object:
+def claim_for(pod: v1.Pod, volume: v1.Volume) -> Object:
     template = volume["ephemeral"]["volumeClaimTemplate"]
     template_metadata = template.get("metadata") or {}
     metadata = {
@@ -32,7 +32,7 @@ class EphemeralVolumeController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         self.claims = self.watch("v1", "persistentvolumeclaims")
         index_claims(self.pods)
         self.api = self.client.resource("v1", "persistentvolumeclaims")
@@ -40,7 +40,7 @@ class EphemeralVolumeController(BaseController):
         self.pods.on(self._enqueue_pod)
         self.claims.on(delete=self._claim_deleted)
 
-    def _enqueue_pod(self, pod: Object) -> None:
+    def _enqueue_pod(self, pod: v1.Pod) -> None:
         if any("ephemeral" in volume for volume in pod["spec"].get("volumes") or ()):
             self.queue.add(key_of(pod))
 
@@ -61,7 +61,7 @@ class EphemeralVolumeController(BaseController):
                     self.events.event(pod, "Warning", "FailedBinding", message)
                     raise
 
-    async def _ensure_claim(self, pod: Object, volume: Object) -> None:
+    async def _ensure_claim(self, pod: v1.Pod, volume: v1.Volume) -> None:
         """Create the volume's claim if it is missing. Raises ``ForeignClaim`` if the pod does not own it."""
         wanted = claim_for(pod, volume)
         existing = self.claims.get(meta.key(wanted))

@@ -3,10 +3,11 @@
 """
 
 from collections.abc import Callable
+from typing import Any, cast
 
 import orjson
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.controller_ref import ControllerRefManager, controller_index, owned_index
 from minik8s.controllers.dependents import selector_of
@@ -18,9 +19,10 @@ HASH_LABEL = "controller.kubernetes.io/hash"
 #: HASH_LABEL.
 POD_LABEL = "controller-revision-hash"
 _DEFAULT_HISTORY_LIMIT = 10
+_Owner = v1.DaemonSet | v1.StatefulSet
 
 
-def data_of(owner: Object) -> Object:
+def data_of(owner: _Owner) -> Object:
     """Return the revision data: a strategic merge patch that restores the template, as ``kubectl rollout undo`` sends
     it.
 
@@ -30,18 +32,20 @@ def data_of(owner: Object) -> Object:
     return orjson.loads(orjson.dumps(data, option=orjson.OPT_SORT_KEYS))
 
 
-def template_of(revision: Object) -> Object:
-    return {k: v for k, v in revision["data"]["spec"]["template"].items() if k != "$patch"}
+def template_of(revision: v1.ControllerRevision) -> v1.PodTemplateSpec:
+    template = dict(revision["data"]["spec"]["template"])
+    template.pop("$patch", None)
+    return cast(v1.PodTemplateSpec, template)  # the schema leaves a revision's data open
 
 
-def make(owner: Object, number: int, collisions: int | None) -> Object:
+def make(owner: _Owner, number: int, collisions: int | None) -> v1.ControllerRevision:
     """Build the ControllerRevision with this revision ``number`` for the owner's current template."""
     template = owner["spec"]["template"]
     # A StatefulSet's count is unset before its first status, and 0 after it. Both must give a template the same name.
     suffix = templates.compute_hash(template, collisions or None)
     label = POD_LABEL if owner["kind"] == "DaemonSet" else HASH_LABEL
     labels = {**((template.get("metadata") or {}).get("labels") or {}), label: suffix}
-    metadata: Object = {
+    metadata: v1.ObjectMeta = {
         "name": f"{meta.name(owner)}-{suffix}",
         "namespace": meta.namespace(owner),
         "labels": labels,
@@ -58,18 +62,18 @@ def make(owner: Object, number: int, collisions: int | None) -> Object:
     }
 
 
-def hash_of(revision: Object) -> str:
+def hash_of(revision: v1.ControllerRevision) -> str:
     """Return the revision's hash, which its pods carry as a label."""
     labels = meta.labels(revision)
     return labels.get(HASH_LABEL) or labels.get(POD_LABEL, "")
 
 
-def same(revision: Object, owner: Object) -> bool:
+def same(revision: v1.ControllerRevision, owner: _Owner) -> bool:
     """Return whether the revision holds the owner's current template."""
     return templates.equal(template_of(revision), owner["spec"]["template"])
 
 
-def obsolete(history: list[Object], live: set[str], limit: int) -> list[Object]:
+def obsolete(history: list[v1.ControllerRevision], live: set[str], limit: int) -> list[v1.ControllerRevision]:
     """Return the revisions to delete so that at most ``limit`` unused ones remain, oldest first.
 
     ``live`` names the revisions in use, which are always kept. ``history`` must be sorted by revision number.
@@ -81,24 +85,24 @@ def obsolete(history: list[Object], live: set[str], limit: int) -> list[Object]:
 class ControllerHistory:
     """Creates, adopts and prunes the ControllerRevisions of StatefulSets or DaemonSets."""
 
-    def __init__(self, client: Client, informer: Informer) -> None:
-        self._api = client.resource("apps/v1", "controllerrevisions")
+    def __init__(self, client: Client, informer: Informer[v1.ControllerRevision]) -> None:
+        self._api: ResourceClient[v1.ControllerRevision] = client.resource("apps/v1", "controllerrevisions")
         self._informer = informer
         # The informer is shared, so the first controller adds the index.
         informer.add_index("controller", controller_index)
         # Just written and perhaps not in the cache yet, by owner's uid.
-        self._written: dict[str, dict[str, Object]] = {}
+        self._written: dict[str, dict[str, v1.ControllerRevision]] = {}
 
-    def on_orphan(self, handler: Callable[[Object], None]) -> None:
+    def on_orphan(self, handler: Callable[[v1.ControllerRevision], None]) -> None:
         """Call ``handler`` with each revision that appears without a controller, or loses it."""
 
-        def changed(revision: Object) -> None:
+        def changed(revision: v1.ControllerRevision) -> None:
             if meta.controller_of(revision) is None:
                 handler(revision)
 
         self._informer.on(changed, lambda old, new: changed(new))
 
-    def history(self, owner: Object) -> list[Object]:
+    def history(self, owner: _Owner) -> list[v1.ControllerRevision]:
         """Return the owner's revisions, oldest first, including writes that the cache does not show yet."""
         by_name = {meta.name(r): r for r in self._informer.by_index("controller", owned_index(owner))}
         written = self._written.get(meta.uid(owner), {})
@@ -110,7 +114,7 @@ class ControllerHistory:
                 by_name[name] = revision
         return sorted(by_name.values(), key=lambda r: (r["revision"], meta.name(r)))
 
-    async def claim(self, owner: Object, owners: ResourceClient) -> list[Object]:
+    async def claim(self, owner: _Owner, owners: ResourceClient[Any]) -> list[v1.ControllerRevision]:
         """Adopt matching orphaned revisions and return the history, so that a recreated set keeps its pods."""
         orphans = self._informer.by_index("controller", f"{meta.namespace(owner)}/")
         manager = ControllerRefManager(owner, owners, self._api)
@@ -118,7 +122,7 @@ class ControllerHistory:
             self._remember(owner, adopted)
         return self.history(owner)
 
-    async def update_revision(self, owner: Object, history: list[Object]) -> Object:
+    async def update_revision(self, owner: _Owner, history: list[v1.ControllerRevision]) -> v1.ControllerRevision:
         """Return the revision of the current template, creating or renumbering it so that it is the newest. Raises
         ApiError.
         """
@@ -145,14 +149,14 @@ class ControllerHistory:
             return existing  # an orphan that the cache does not show yet: its watch event has it adopted
         raise HashCollision(meta.name(wanted))
 
-    def _remember(self, owner: Object, revision: Object) -> Object:
+    def _remember(self, owner: _Owner, revision: v1.ControllerRevision) -> v1.ControllerRevision:
         self._written.setdefault(meta.uid(owner), {})[meta.name(revision)] = revision
         return revision
 
     def forget(self, uid: str) -> None:
         self._written.pop(uid, None)
 
-    async def truncate(self, owner: Object, history: list[Object], live: set[str]) -> None:
+    async def truncate(self, owner: _Owner, history: list[v1.ControllerRevision], live: set[str]) -> None:
         """Delete the oldest revisions beyond ``revisionHistoryLimit``, except those named in ``live``."""
         limit = owner["spec"].get("revisionHistoryLimit")
         limit = _DEFAULT_HISTORY_LIMIT if limit is None else limit

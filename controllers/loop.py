@@ -5,6 +5,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import ObjectT
 from minik8s.componentbase.world import current_world
 from minik8s.controllers._copying import CopyingFactory
 from minik8s.controllers.options import Options
@@ -49,8 +51,8 @@ class Context:
     def service_pods(self) -> ServicePods:
         """Return the shared index of pods by Service, used by the Endpoints and EndpointSlice controllers."""
         if "service pods" not in self._shared:
-            services = self.informers.informer("v1", "services")
-            pods = self.informers.informer("v1", "pods")
+            services: Informer[v1.Service] = self.informers.informer("v1", "services")
+            pods: Informer[v1.Pod] = self.informers.informer("v1", "pods")
             self._shared["service pods"] = ServicePods(services, pods)
         index: ServicePods = self._shared["service pods"]
         return index
@@ -76,12 +78,12 @@ class BaseController:
         self.clock = context.clock
         self.controller = Controller(self.name, self.reconcile, workers=self.workers)
         self.queue = self.controller.queue
-        self.informers: list[Informer] = []
+        self.informers: list[Informer[Any]] = []
 
     def watch(
         self, api_version: str, plural: str, *, namespace: str | None = None, field_selector: str = ""
-    ) -> Informer:
-        informer = self.context.informers.informer(
+    ) -> Informer[ObjectT]:
+        informer: Informer[ObjectT] = self.context.informers.informer(
             api_version, plural, namespace=namespace, field_selector=field_selector
         )
         if informer not in self.informers:

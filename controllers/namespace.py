@@ -8,11 +8,11 @@ import asyncio
 from collections import Counter
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.backoff import Backoff
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ApiError, ResourceClient, TransportError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient, TransportError
 from minik8s.kubeclient.discovery import ApiResource, preferred_and_stale
 
 _FIRST, _DEFAULT, _LAST = range(3)
@@ -107,7 +107,7 @@ class NamespaceController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.namespaces = self.watch("v1", "namespaces")
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         self.api = self.client.resource("v1", "namespaces")
         self.namespaces.on(self._changed, lambda old, new: self._changed(new))
         self.pods.on(delete=self._pod_gone)
@@ -117,7 +117,7 @@ class NamespaceController(BaseController):
         if meta.is_deleting(namespace):
             self.queue.add(meta.name(namespace))
 
-    def _pod_gone(self, pod: Object) -> None:
+    def _pod_gone(self, pod: v1.Pod) -> None:
         """Requeue a terminating namespace when one of its pods is deleted, since pods are usually the last objects to
         go.
         """

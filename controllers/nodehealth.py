@@ -1,7 +1,6 @@
 """Pure functions for node health: the conditions of an unresponsive Node, and the taints that its conditions imply."""
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.tolerations import matching
 
 NOT_READY = "node.kubernetes.io/not-ready"
@@ -22,22 +21,22 @@ _MANAGED_KEYS = frozenset({*_NO_SCHEDULE.values(), UNSCHEDULABLE})
 _REPORTED = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
 
-def ready_state(node: Object) -> str:
+def ready_state(node: v1.Node) -> str:
     """Return the status of the Node's Ready condition; ``Unknown`` if it has never reported."""
     condition = meta.get_condition(node, "Ready")
     return (condition or {}).get("status") or "Unknown"
 
 
-def unknown_conditions(node: Object, now: str) -> list[Object] | None:
+def unknown_conditions(node: v1.Node, now: str) -> list[v1.Condition] | None:
     """Return the Node's conditions set to Unknown because it stopped reporting, or None if they already are."""
-    conditions = [dict(c) for c in (node.get("status") or {}).get("conditions") or ()]
+    conditions = [c.copy() for c in (node.get("status") or {}).get("conditions") or ()]
     by_type = {c["type"]: c for c in conditions}
     changed = False
     for type_ in _REPORTED:
         condition = by_type.get(type_)
         if condition is None:
             created = node["metadata"].get("creationTimestamp")
-            updated = {"type": type_, "lastHeartbeatTime": created, "lastTransitionTime": now}
+            updated: v1.Condition = {"type": type_, "lastHeartbeatTime": created, "lastTransitionTime": now}
             conditions.append(updated)
             reason = "NodeStatusNeverUpdated"
             message = "Kubelet never posted node status."
@@ -47,12 +46,12 @@ def unknown_conditions(node: Object, now: str) -> list[Object] | None:
             updated = condition
             reason = "NodeStatusUnknown"
             message = "Kubelet stopped posting node status."
-        updated.update(status="Unknown", reason=reason, message=message, lastTransitionTime=now)
+        updated.update({"status": "Unknown", "reason": reason, "message": message, "lastTransitionTime": now})
         changed = True
     return conditions if changed else None
 
 
-def _no_schedule_keys(node: Object) -> set[str]:
+def _no_schedule_keys(node: v1.Node) -> set[str]:
     """Return the keys of the NoSchedule taints that the Node's conditions and ``spec.unschedulable`` call for."""
     conditions = (node.get("status") or {}).get("conditions") or ()
     states = {(condition["type"], condition["status"]) for condition in conditions}
@@ -64,14 +63,14 @@ def _no_schedule_keys(node: Object) -> set[str]:
     return keys
 
 
-def _no_execute_key(node: Object) -> str | None:
+def _no_execute_key(node: v1.Node) -> str | None:
     """Return the key of the NoExecute taint that the Node's Ready condition calls for, if any."""
     if meta.get_condition(node, "Ready") is None:
         return None
     return {"False": NOT_READY, "Unknown": UNREACHABLE}.get(ready_state(node))
 
 
-def desired_taints(node: Object, *, evict: bool, now: str) -> list[Object] | None:
+def desired_taints(node: v1.Node, *, evict: bool, now: str) -> list[v1.Taint] | None:
     """Return the Node's desired taints, or None if they are up to date.
 
     NoSchedule taints always reflect the Node's conditions. The not-ready or unreachable NoExecute taint, which
@@ -81,7 +80,7 @@ def desired_taints(node: Object, *, evict: bool, now: str) -> list[Object] | Non
     no_schedule = _no_schedule_keys(node)
     no_execute = _no_execute_key(node)
 
-    def stays(taint: Object) -> bool:
+    def stays(taint: v1.Taint) -> bool:
         if taint["effect"] == "NoSchedule":
             return taint["key"] not in _MANAGED_KEYS or taint["key"] in no_schedule
         if taint["effect"] == "NoExecute" and taint["key"] in (NOT_READY, UNREACHABLE):
@@ -98,7 +97,7 @@ def desired_taints(node: Object, *, evict: bool, now: str) -> list[Object] | Non
     return taints if taints != current else None
 
 
-def zone_of(node: Object) -> str:
+def zone_of(node: v1.Node) -> str:
     labels = meta.labels(node)
     region = labels.get("topology.kubernetes.io/region", "")
     return f"{region}/{labels.get('topology.kubernetes.io/zone', '')}"
@@ -118,7 +117,7 @@ def disruption(states: list[str], threshold: float) -> str:
     return "normal"
 
 
-def eviction_time(pod: Object, taints: list[Object], first_seen: float) -> float | None:
+def eviction_time(pod: v1.Pod, taints: list[v1.Taint], first_seen: float) -> float | None:
     """Return when the pod must be evicted (seconds since the epoch): 0 for now, None for never.
 
     ``taints`` are the Node's NoExecute taints. Each must be tolerated; the shortest toleration counts, from the

@@ -2,10 +2,10 @@
 
 import ipaddress
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.options import Network, cluster_networks, masks
+from minik8s.kubeclient import Informer, ResourceClient
 
 
 class CidrSet:
@@ -53,7 +53,7 @@ class CidrSet:
         return range((first - base) // self._step, (last - base) // self._step + 1)
 
 
-def pod_cidrs(node: Object) -> list[str]:
+def pod_cidrs(node: v1.Node) -> list[str]:
     spec = node.get("spec") or {}
     return spec.get("podCIDRs") or ([spec["podCIDR"]] if spec.get("podCIDR") else [])
 
@@ -78,14 +78,14 @@ class NodeIpamController(BaseController):
         for cidr_set in self.sets:
             for service_range in filter(None, options.service_cluster_ip_range.split(",")):
                 cidr_set.occupy(service_range.strip())
-        self.api = self.client.resource("v1", "nodes")
+        self.api: ResourceClient[v1.Node] = self.client.resource("v1", "nodes")
         self.events = context.recorder("cidrAllocator")
         self._reserved: dict[str, list[str]] = {}
         self._released = False
-        self.nodes = self.watch("v1", "nodes")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
         self.nodes.on(self._occupy_or_enqueue, lambda old, new: self._occupy_or_enqueue(new), self._deleted)
 
-    def _occupy_or_enqueue(self, node: Object) -> None:
+    def _occupy_or_enqueue(self, node: v1.Node) -> None:
         """Mark a Node's pod CIDRs as used, or enqueue it if it has none. Workers start after the initial list, so no
         used subnet is reassigned.
         """
@@ -100,7 +100,7 @@ class NodeIpamController(BaseController):
             for cidr in assigned:
                 cidr_set.occupy(cidr)
 
-    def _deleted(self, node: Object) -> None:
+    def _deleted(self, node: v1.Node) -> None:
         reserved = self._reserved.pop(meta.name(node), [])
         for cidr_set in self.sets:
             for cidr in {*pod_cidrs(node), *reserved}:
@@ -119,7 +119,7 @@ class NodeIpamController(BaseController):
         patch = {"metadata": {"uid": meta.uid(node)}, "spec": {"podCIDR": wanted[0], "podCIDRs": wanted}}
         await self.api.patch(key, patch)
 
-    def _allocate(self, node: Object) -> list[str]:
+    def _allocate(self, node: v1.Node) -> list[str]:
         """Allocate one subnet per IP family. If any range is exhausted, allocate nothing and record an event."""
         if self._released:
             # A kubelet may register with any podCIDR, so keep the subnets that overlap those of other Nodes.

@@ -10,12 +10,11 @@ period.
 import asyncio
 from typing import Any
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.nodehealth import desired_taints, disruption, ready_state, unknown_conditions, zone_of
-from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient, TransportError
 
 #: The index of Nodes by readiness and zone.
 _HEALTH = "health"
@@ -39,11 +38,11 @@ class NodeLifecycleController(BaseController):
         self.slow_rate = options.secondary_node_eviction_rate
         self.large_zone = options.large_cluster_size_threshold
         self.threshold = options.unhealthy_zone_threshold
-        self.nodes = self.watch("v1", "nodes")
-        self.leases = self.watch("coordination.k8s.io/v1", "leases", namespace="kube-node-lease")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
+        self.leases: Informer[v1.Lease] = self.watch("coordination.k8s.io/v1", "leases", namespace="kube-node-lease")
         self.pods = self.watch_pods()
-        self.api = self.client.resource("v1", "nodes")
-        self.pods_api = self.client.resource("v1", "pods")
+        self.api: ResourceClient[v1.Node] = self.client.resource("v1", "nodes")
+        self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.events = context.recorder("node-controller")
         self._last_heartbeat: dict[str, float] = {}
         self._next_eviction: dict[str, float] = {}
@@ -58,7 +57,7 @@ class NodeLifecycleController(BaseController):
     def _now(self) -> float:
         return asyncio.get_running_loop().time()
 
-    def _node_added(self, node: Object) -> None:
+    def _node_added(self, node: v1.Node) -> None:
         self._last_heartbeat[meta.name(node)] = self._now()
         self.events.event(
             node,
@@ -68,23 +67,23 @@ class NodeLifecycleController(BaseController):
         )
         self.queue.add(meta.name(node))
 
-    def _node_updated(self, old: Object, new: Object) -> None:
+    def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
         if _heartbeat_fields(old) != _heartbeat_fields(new):
             self._last_heartbeat[meta.name(new)] = self._now()
         if _taint_inputs(old) != _taint_inputs(new) or _legacy_labels(new):
             self.queue.add(meta.name(new))
 
-    def _node_deleted(self, node: Object) -> None:
+    def _node_deleted(self, node: v1.Node) -> None:
         name = meta.name(node)
         self._last_heartbeat.pop(name, None)
         self.events.event(node, "Normal", "RemovingNode", f"Node {name} event: Removing Node {name} from Controller")
 
-    def _on_lease_update(self, lease: Object) -> None:
+    def _on_lease_update(self, lease: v1.Lease) -> None:
         name = meta.name(lease)
         if name in self._last_heartbeat:
             self._last_heartbeat[name] = self._now()
 
-    def _pod_added(self, pod: Object, delay: float = 0.0) -> None:
+    def _pod_added(self, pod: v1.Pod, delay: float = 0.0) -> None:
         """Enqueue the pod's Node if the pod is Ready although the Node is unresponsive. This happens when a pod status
         arrives after the Node's pods were marked not ready.
         """
@@ -93,7 +92,7 @@ class NodeLifecycleController(BaseController):
         if node is not None and ready_state(node) == "Unknown" and pods.is_ready(pod):
             self.queue.add_after(name, delay)
 
-    def _pod_updated(self, old: Object, new: Object) -> None:
+    def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         if pods.is_ready(new) and not pods.is_ready(old):
             self._pod_added(new, _REMARK_SECONDS)
 
@@ -158,19 +157,19 @@ class NodeLifecycleController(BaseController):
                 self._on_lease_update(lease)
         return self._is_overdue(name)
 
-    async def _mark_unknown(self, node: Object) -> Object:
+    async def _mark_unknown(self, node: v1.Node) -> v1.Node:
         conditions = unknown_conditions(node, meta.format_time(self.clock()))
         if conditions is None:
             return node
         was_ready = ready_state(node) == "True"
-        status = {**(node.get("status") or {}), "conditions": conditions}
+        status: v1.NodeStatus = {**(node.get("status") or {}), "conditions": conditions}
         node = await self.api.update_status({**node, "status": status})
         if was_ready:
             name = meta.name(node)
             self.events.event(node, "Normal", "NodeNotReady", f"Node {name} status is now: NodeNotReady")
         return node
 
-    def _may_evict(self, node: Object) -> bool:
+    def _may_evict(self, node: v1.Node) -> bool:
         """Return whether the Node may be tainted NoExecute now: within its zone's rate limit, and never while all zones
         are down.
         """
@@ -205,12 +204,12 @@ class NodeLifecycleController(BaseController):
             if pods.is_ready(pod) and not pods.is_terminal(pod):
                 await self._mark_not_ready(pod)
 
-    async def _mark_not_ready(self, pod: Object) -> None:
-        status = {**pod["status"], "conditions": [dict(c) for c in pod["status"]["conditions"]]}
+    async def _mark_not_ready(self, pod: v1.Pod) -> None:
+        status: v1.PodStatus = {**pod["status"], "conditions": [c.copy() for c in pod["status"]["conditions"]]}
         now = meta.format_time(self.clock())
         for condition in status["conditions"]:
             if condition["type"] == "Ready":
-                condition.update(status="False", lastTransitionTime=now)
+                condition.update({"status": "False", "lastTransitionTime": now})
         try:
             await self.pods_api.update_status({**pod, "status": status})
         except ApiError as error:
@@ -219,7 +218,7 @@ class NodeLifecycleController(BaseController):
         self.events.event(pod, "Warning", "NodeNotReady", "Node is not ready")
 
 
-def _heartbeat_fields(node: Object) -> Any:
+def _heartbeat_fields(node: v1.Node) -> Any:
     """Return the condition fields that count as a kubelet heartbeat, excluding the Unknown conditions that this
     controller writes.
     """
@@ -230,7 +229,7 @@ def _heartbeat_fields(node: Object) -> Any:
     ]
 
 
-def _legacy_labels(node: Object) -> dict[str, str]:
+def _legacy_labels(node: v1.Node) -> dict[str, str]:
     """Return the deprecated ``beta.kubernetes.io/os`` and ``beta.kubernetes.io/arch`` labels that must be set on the
     Node to match its stable os and arch labels.
     """
@@ -239,14 +238,14 @@ def _legacy_labels(node: Object) -> dict[str, str]:
     return {f"beta.{key}": labels[key] for key in present if labels.get(f"beta.{key}") != labels[key]}
 
 
-def _taint_inputs(node: Object) -> Any:
+def _taint_inputs(node: v1.Node) -> Any:
     """Return the fields that a Node's taints depend on, so that plain heartbeats can be ignored."""
     spec = node.get("spec") or {}
     conditions = (node.get("status") or {}).get("conditions") or ()
     return spec.get("taints"), spec.get("unschedulable"), [(c["type"], c["status"]) for c in conditions]
 
 
-def _has_execute_taint(node: Object) -> bool:
+def _has_execute_taint(node: v1.Node) -> bool:
     state_key = {"False": "not-ready", "Unknown": "unreachable"}.get(ready_state(node), "")
     return any(
         t["effect"] == "NoExecute" and t["key"] == f"node.kubernetes.io/{state_key}"

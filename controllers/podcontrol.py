@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Iterable
 
 import orjson
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers import pods
 from minik8s.kubeclient import ApiError, Client, EventRecorder, ResourceClient, TransportError
 
@@ -39,7 +39,7 @@ async def slow_start(count: int, call: Callable[[], Awaitable[None]]) -> tuple[i
     return succeeded, None
 
 
-async def evict(api: ResourceClient, pod: Object, reason: str, message: str, now: float) -> None:
+async def evict(api: ResourceClient[v1.Pod], pod: v1.Pod, reason: str, message: str, now: float) -> None:
     """Set the pod's DisruptionTarget condition and delete it. A pod that no longer exists is ignored."""
     status = pods.disrupted(pod, reason, message, now)
     try:
@@ -56,18 +56,18 @@ class PodControl:
 
     def __init__(self, client: Client, recorder: EventRecorder) -> None:
         self._client = client
-        self._pods = client.resource("v1", "pods")
+        self._pods: ResourceClient[v1.Pod] = client.resource("v1", "pods")
         self._recorder = recorder
         self._slots = asyncio.Semaphore(_IN_FLIGHT)
 
-    async def create(self, owner: Object, pod: Object | bytes) -> Object:
+    async def create(self, owner: ReadOnlyObject, pod: v1.Pod | bytes) -> v1.Pod:
         """Create a pod, given as an object or as serialized JSON, and record an event on ``owner``. API errors are
         re-raised.
         """
         async with self._slots:
             try:
                 path = self._pods.path(meta.namespace(owner))
-                created: Object = await self._client.json("POST", path, body=pod)
+                created: v1.Pod = await self._client.json("POST", path, body=pod)
             except CallError as error:
                 if not (isinstance(error, ApiError) and error.namespace_terminating):
                     self._recorder.event(owner, "Warning", "FailedCreate", f"Error creating: {error}")
@@ -75,7 +75,9 @@ class PodControl:
         self._recorder.event(owner, "Normal", "SuccessfulCreate", f"Created pod: {meta.name(created)}")
         return created
 
-    async def create_many(self, owner: Object, template: Object, count: int) -> tuple[int, Exception | None]:
+    async def create_many(
+        self, owner: ReadOnlyObject, template: v1.PodTemplateSpec, count: int
+    ) -> tuple[int, Exception | None]:
         """Create ``count`` pods in slow-start batches. Return how many were created, and the first error."""
         body = orjson.dumps(pods.from_template(template, owner))
 
@@ -84,7 +86,7 @@ class PodControl:
 
         return await slow_start(count, create_one)
 
-    async def delete(self, owner: Object, pod: Object) -> None:
+    async def delete(self, owner: ReadOnlyObject, pod: v1.Pod) -> None:
         """Delete a pod and record an event on ``owner``. NotFound counts as success; other API errors are re-raised."""
         async with self._slots:
             try:
@@ -97,11 +99,11 @@ class PodControl:
         self._recorder.event(owner, "Normal", "SuccessfulDelete", f"Deleted pod: {meta.name(pod)}")
 
     async def delete_many(
-        self, owner: Object, victims: Iterable[Object], failed: Callable[[Object], None]
+        self, owner: ReadOnlyObject, victims: Iterable[v1.Pod], failed: Callable[[v1.Pod], None]
     ) -> Exception | None:
         """Delete pods concurrently, calling ``failed`` for each failure. Return the first error."""
 
-        async def delete_one(pod: Object) -> Exception | None:
+        async def delete_one(pod: v1.Pod) -> Exception | None:
             try:
                 await self.delete(owner, pod)
             except CallError as error:

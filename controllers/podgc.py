@@ -6,12 +6,11 @@ and the oldest finished pods beyond ``--terminated-pod-gc-threshold``.
 
 import asyncio
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.nodehealth import ready_state
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 _PERIOD = 20.0
@@ -19,19 +18,19 @@ _PERIOD = 20.0
 _QUARANTINE = 40.0
 
 
-def excess(ended: list[Object], threshold: int) -> list[Object]:
+def excess(ended: list[v1.Pod], threshold: int) -> list[v1.Pod]:
     """Return the terminated pods to delete to get down to ``threshold``: evicted ones first, then the oldest."""
     if threshold <= 0 or len(ended) <= threshold:
         return []
 
-    def rank(pod: Object) -> tuple[bool, str, str]:
+    def rank(pod: v1.Pod) -> tuple[bool, str, str]:
         evicted = (pod.get("status") or {}).get("reason") == "Evicted"
         return not evicted, pod["metadata"].get("creationTimestamp") or "", meta.name(pod)
 
     return sorted(ended, key=rank)[: len(ended) - threshold]
 
 
-def _is_out_of_service(node: Object) -> bool:
+def _is_out_of_service(node: v1.Node) -> bool:
     taints = (node.get("spec") or {}).get("taints") or ()
     return any(taint["key"] == "node.kubernetes.io/out-of-service" for taint in taints) and ready_state(node) != "True"
 
@@ -43,27 +42,27 @@ class PodGCController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.threshold = context.options.terminated_pod_gc_threshold
-        self.nodes = self.watch("v1", "nodes")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
         self.pods = self.watch_pods()
-        self.api = self.client.resource("v1", "pods")
-        self.nodes_api = self.client.resource("v1", "nodes")
+        self.api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
+        self.nodes_api: ResourceClient[v1.Node] = self.client.resource("v1", "nodes")
         self._missing_since: dict[str, float] = {}
         self._terminated: dict[str, None] = {}
         self.pods.informer.on(self._pod_changed, lambda old, new: self._pod_changed(new), self._pod_deleted)
         self.nodes.on(self._node_changed, lambda old, new: self._node_changed(new))
 
-    def _pod_changed(self, pod: Object) -> None:
+    def _pod_changed(self, pod: v1.Pod) -> None:
         if pods.is_terminal(pod):
             self._terminated[key_of(pod)] = None
         if self._is_stuck(pod):
             self.queue.add(key_of(pod))
 
-    def _node_changed(self, node: Object) -> None:
+    def _node_changed(self, node: v1.Node) -> None:
         if _is_out_of_service(node):
             for pod in self.pods.on_node(meta.name(node)):
                 self._pod_changed(pod)
 
-    def _is_stuck(self, pod: Object) -> bool:
+    def _is_stuck(self, pod: v1.Pod) -> bool:
         """Return whether the pod is terminating with no kubelet to finish that: it is unscheduled, or its Node is out
         of service.
         """
@@ -72,7 +71,7 @@ class PodGCController(BaseController):
         node = self.nodes.get(pods.node_name(pod))
         return not pods.node_name(pod) or (node is not None and _is_out_of_service(node))
 
-    def _pod_deleted(self, pod: Object) -> None:
+    def _pod_deleted(self, pod: v1.Pod) -> None:
         self._terminated.pop(key_of(pod), None)
 
     async def run(self) -> None:
@@ -125,7 +124,7 @@ class PodGCController(BaseController):
             return True
         return False
 
-    async def _mark_failed(self, pod: Object, status: Object) -> None:
+    async def _mark_failed(self, pod: v1.Pod, status: v1.PodStatus) -> None:
         """Set the pod's phase to Failed, since a Job may keep its finalizer on the pod until the phase is terminal."""
         if pods.is_terminal(pod):
             return
@@ -140,7 +139,7 @@ class PodGCController(BaseController):
             if not error.not_found:
                 raise
 
-    async def _force_delete(self, pod: Object) -> None:
+    async def _force_delete(self, pod: v1.Pod) -> None:
         try:
             await self.api.delete(meta.name(pod), meta.namespace(pod), uid=meta.uid(pod), grace_period_seconds=0)
         except ApiError as error:

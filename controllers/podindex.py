@@ -6,8 +6,8 @@ ready since) are computed once per pod change, and a sync only sums them.
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.selectors import Selector
 from minik8s.controllers import pods
 from minik8s.controllers.controller_ref import controller_index, owned_index
@@ -23,7 +23,7 @@ class Pod:
 
     __slots__ = ("active", "key", "labels", "object", "ready", "ready_since", "terminating")
 
-    def __init__(self, obj: Object) -> None:
+    def __init__(self, obj: v1.Pod) -> None:
         self.object = obj
         self.key = key_of(obj)
         self.labels: dict[str, str] = meta.labels(obj)
@@ -41,20 +41,20 @@ class Pod:
 class PodIndex:
     """Pods by controller and by node, kept current by the informer. Build it before the handlers that read it."""
 
-    def __init__(self, informer: Informer) -> None:
+    def __init__(self, informer: Informer[v1.Pod]) -> None:
         self.informer = informer
         self._by_owner: dict[str, dict[str, Pod]] = {}
         informer.on(self._add, self._update, self._delete)
         labelindex.index_labels(informer)
         informer.add_index("node", lambda pod: [pods.node_name(pod)] if pods.node_name(pod) else [])
 
-    def get(self, key: str) -> Object | None:
+    def get(self, key: str) -> v1.Pod | None:
         return self.informer.get(key)
 
-    def owned_by(self, owner: Object) -> Iterable[Pod]:
+    def owned_by(self, owner: ReadOnlyObject) -> Iterable[Pod]:
         return self._by_owner.get(owned_index(owner), {}).values()
 
-    def count_owned_by(self, owner: Object) -> int:
+    def count_owned_by(self, owner: ReadOnlyObject) -> int:
         return len(self._by_owner.get(owned_index(owner), ()))
 
     def orphans(self, namespace: str, selector: Selector | None = None) -> Iterable[Pod]:
@@ -67,24 +67,24 @@ class PodIndex:
         keys = map(key_of, labelindex.selected(self.informer, namespace, selector))
         return [orphans[key] for key in keys if key in orphans]
 
-    def on_node(self, node: str) -> list[Object]:
+    def on_node(self, node: str) -> list[v1.Pod]:
         return self.informer.by_index("node", node)
 
     def nodes(self) -> set[str]:
         """Return the names of all nodes that pods are bound to."""
         return self.informer.index_values("node")
 
-    def _add(self, obj: Object) -> None:
+    def _add(self, obj: v1.Pod) -> None:
         pod = Pod(obj)
         (owner,) = controller_index(obj)
         self._by_owner.setdefault(owner, {})[pod.key] = pod
 
-    def _update(self, old: Object, new: Object) -> None:
+    def _update(self, old: v1.Pod, new: v1.Pod) -> None:
         if controller_index(old) != controller_index(new):
             self._delete(old)
         self._add(new)
 
-    def _delete(self, obj: Object) -> None:
+    def _delete(self, obj: v1.Pod) -> None:
         (owner,) = controller_index(obj)
         owned = self._by_owner.get(owner)
         if owned is not None:

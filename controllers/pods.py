@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object, ReadOnlyObject
+from minik8s.apimachinery.meta import ReadOnlyObject
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 
@@ -49,7 +49,7 @@ def is_available(pod: v1.Pod, min_ready_seconds: int, now: float) -> bool:
 
 
 def node_name(pod: v1.Pod) -> str:
-    return (pod.get("spec") or {}).get("nodeName") or ""
+    return pod["spec"].get("nodeName") or ""
 
 
 def max_restarts(pod: v1.Pod) -> int:
@@ -64,21 +64,21 @@ def deletion_cost(pod: v1.Pod) -> int:
     return cost if -(2**31) <= cost < 2**31 else 0
 
 
-def disrupted(pod: v1.Pod, reason: str, message: str, now: float) -> Object:
+def disrupted(pod: v1.Pod, reason: str, message: str, now: float) -> v1.PodStatus:
     """Return the pod's status with a DisruptionTarget condition added."""
-    status = {**(pod.get("status") or {})}
+    status: v1.PodStatus = {**(pod.get("status") or {})}
     status["conditions"] = list(status.get("conditions") or ())
-    condition: Object = {"type": "DisruptionTarget", "status": "True", "reason": reason, "message": message}
+    condition: v1.Condition = {"type": "DisruptionTarget", "status": "True", "reason": reason, "message": message}
     if generation := pod["metadata"].get("generation"):
         condition["observedGeneration"] = generation
     meta.set_condition(status, condition, meta.format_time(now))
     return status
 
 
-def from_template(template: ReadOnlyObject, owner: ReadOnlyObject) -> Object:
+def from_template(template: v1.PodTemplateSpec, owner: ReadOnlyObject) -> v1.Pod:
     """Build a pod from ``template``, with a ``generateName`` and a controller reference to ``owner``."""
     template_metadata = template.get("metadata") or {}
-    metadata: Object = {
+    metadata: v1.ObjectMeta = {
         "generateName": f"{meta.name(owner)}-",
         "namespace": meta.namespace(owner),
         "ownerReferences": [meta.controller_reference(owner)],
@@ -88,10 +88,10 @@ def from_template(template: ReadOnlyObject, owner: ReadOnlyObject) -> Object:
             metadata[field] = dict(template_metadata[field])
     if template_metadata.get("finalizers"):
         metadata["finalizers"] = list(template_metadata["finalizers"])
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.get("spec") or {}}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
 
 
-def deletion_order(candidates: Iterable[Object], related: Iterable[Object], now: float) -> list[Object]:
+def deletion_order(candidates: Iterable[v1.Pod], related: Iterable[v1.Pod], now: float) -> list[v1.Pod]:
     """Return the ``candidates`` sorted for scale-down, with the pod to delete first at the front.
 
     The criteria are upstream's. The first one that differs decides:
@@ -126,7 +126,7 @@ def deletion_order(candidates: Iterable[Object], related: Iterable[Object], now:
 
 
 class _Ranked(NamedTuple):
-    pod: Object
+    pod: v1.Pod
     rank: tuple[int, ...]
     ready_since: float
     restarts: int

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from minik8s.apimachinery import meta, selectors, v1
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector
 from minik8s.controllers import controller_ref
 from minik8s.controllers.controller_ref import Claims, ControllerRefManager
@@ -21,6 +20,7 @@ from minik8s.controllers.podcontrol import PodControl
 from minik8s.controllers.podindex import Pod
 from minik8s.controllers.pods import deletion_order
 from minik8s.controllers.throttle import SyncThrottle
+from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 #: The most pods created or deleted in one sync, so that one set does not starve the others.
@@ -37,20 +37,22 @@ def surplus(owner: v1.ReplicaSet, active: int) -> int:
     return max(-BURST, min(BURST, active - wanted_replicas(owner)))
 
 
-def status(owner: v1.ReplicaSet, active: Sequence[Pod], failure: tuple[str, str] | None, now: float) -> Object:
+def status(
+    owner: v1.ReplicaSet, active: Sequence[Pod], failure: tuple[str, str] | None, now: float
+) -> v1.ReplicaSetStatus:
     """Compute the ReplicaSet's status. ``failure`` is the reason and message of a failed pod creation or deletion."""
-    template_labels = ((owner["spec"].get("template") or {}).get("metadata") or {}).get("labels") or {}
+    template_labels = (owner["spec"]["template"].get("metadata") or {}).get("labels") or {}
     min_ready = owner["spec"].get("minReadySeconds") or 0
     label_pairs = template_labels.items()
-    counts = {
+    counts: v1.ReplicaSetStatus = {
         "fullyLabeledReplicas": sum(label_pairs <= pod.labels.items() for pod in active),
         "readyReplicas": sum(pod.ready for pod in active),
         "availableReplicas": sum(pod.available(min_ready, now) for pod in active),
     }
-    new_status: Object = {"replicas": len(active), **{k: v for k, v in counts.items() if v}}
+    new_status: v1.ReplicaSetStatus = {"replicas": len(active), **meta.omit_empty(counts)}
     if generation := owner["metadata"].get("generation"):
         new_status["observedGeneration"] = generation
-    conditions = [dict(c) for c in (owner.get("status") or {}).get("conditions") or ()]
+    conditions = [c.copy() for c in (owner.get("status") or {}).get("conditions") or ()]
     had_failure = any(c["type"] == "ReplicaFailure" for c in conditions)
     if failure and not had_failure:
         reason, message = failure
@@ -91,15 +93,15 @@ class ReplicaSetController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.pods = self.watch_pods()
-        self.sets = self.watch(self.api_version, self.plural)
+        self.sets: Informer[v1.ReplicaSet] = self.watch(self.api_version, self.plural)
         if self.kind == "ReplicaSet":
             self.sets.add_index("controller", controller_ref.controller_index)
         self.expectations = ControllerExpectations()
         self.throttle = SyncThrottle(self.queue)  # delays the syncs of a set in proportion to its size
         # Creates and deletes pods, with events.
         self.control = PodControl(self.client, context.recorder(self.component))
-        self.api = self.client.resource(self.api_version, self.plural)
-        self.pods_api = self.client.resource("v1", "pods")
+        self.api: ResourceClient[v1.ReplicaSet] = self.client.resource(self.api_version, self.plural)
+        self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.sets.on(self._set_changed, lambda old, new: self._set_changed(new), self._set_deleted)
         dependents = Dependents(
             self.sets, self.kind, self._enqueue_throttled, expectations=self.expectations, selector=self.selector
@@ -108,10 +110,10 @@ class ReplicaSetController(BaseController):
 
     # --- event handlers
 
-    def _set_changed(self, owner: Object) -> None:
+    def _set_changed(self, owner: v1.ReplicaSet) -> None:
         self.queue.add(key_of(owner))
 
-    def _set_deleted(self, owner: Object) -> None:
+    def _set_deleted(self, owner: v1.ReplicaSet) -> None:
         key = key_of(owner)
         self.expectations.forget(key)
         self.queue.add(key)
@@ -126,7 +128,7 @@ class ReplicaSetController(BaseController):
 
     # --- sync
 
-    def selector(self, owner: Object) -> Selector:
+    def selector(self, owner: v1.ReplicaSet) -> Selector:
         return selector_of(owner)
 
     async def reconcile(self, key: str) -> None:
@@ -138,7 +140,7 @@ class ReplicaSetController(BaseController):
         self.throttle.synced(key)
         await self._sync(key, owner)
 
-    async def _sync(self, key: str, owner: Object) -> None:
+    async def _sync(self, key: str, owner: v1.ReplicaSet) -> None:
         """Create or delete pods until the set has as many as it wants, and report its status. Raise to be retried."""
         # Before the pods are listed: one that arrives during an adoption would be neither expected nor in the list.
         satisfied = self.expectations.satisfied(key)
@@ -158,7 +160,7 @@ class ReplicaSetController(BaseController):
             raise error
 
     async def _update_status(
-        self, key: str, owner: Object, active: Sequence[Pod], failure: tuple[str, str] | None
+        self, key: str, owner: v1.ReplicaSet, active: Sequence[Pod], failure: tuple[str, str] | None
     ) -> None:
         """Write the status if it has changed, and queue the set for the moment when its next pod becomes available."""
         new_status = status(owner, active, failure, self.clock())
@@ -171,7 +173,7 @@ class ReplicaSetController(BaseController):
         if delay is not None:
             self.queue.add_after(key, delay)
 
-    async def _claim(self, owner: Object) -> list[Pod]:
+    async def _claim(self, owner: v1.ReplicaSet) -> list[Pod]:
         """Adopt and release pods, and return the active pods that the set owns afterwards."""
         selector = self.selector(owner)
         claims: Claims[Pod] = controller_ref.claim(
@@ -185,7 +187,7 @@ class ReplicaSetController(BaseController):
         manager = ControllerRefManager(owner, self.api, self.pods_api)
         return await manager.apply(claims, object_of=lambda pod: pod.object, wrap=Pod)
 
-    async def _create(self, key: str, owner: Object, count: int) -> Exception | None:
+    async def _create(self, key: str, owner: v1.ReplicaSet, count: int) -> Exception | None:
         """Create ``count`` pods, and expect them in the cache. Return the first error."""
         self.expectations.expect_creations(key, count)
         created, error = await self.control.create_many(owner, owner["spec"]["template"], count)
@@ -195,7 +197,7 @@ class ReplicaSetController(BaseController):
             return None
         return error
 
-    async def _delete(self, key: str, owner: Object, active: Sequence[Pod], count: int) -> Exception | None:
+    async def _delete(self, key: str, owner: v1.ReplicaSet, active: Sequence[Pod], count: int) -> Exception | None:
         """Delete the ``count`` least useful pods, and expect them to leave the cache. Return the first error."""
         candidates = [pod.object for pod in active]
         if count < len(candidates):
@@ -205,7 +207,7 @@ class ReplicaSetController(BaseController):
             owner, candidates, lambda pod: self.expectations.deletion_observed(key, meta.uid(pod))
         )
 
-    def _related_pods(self, owner: Object) -> list[Object]:
+    def _related_pods(self, owner: v1.ReplicaSet) -> list[v1.Pod]:
         """Return the pods of this ReplicaSet and of all others in the same Deployment.
 
         Scale-down deletes first from the nodes that run the most of them.
@@ -216,20 +218,22 @@ class ReplicaSetController(BaseController):
             siblings = self.sets.by_index("controller", deployment)
         return [pod.object for sibling in siblings for pod in self.pods.owned_by(sibling)]
 
-    async def _write_status(self, owner: Object, new_status: Object) -> None:
-        old = {k: v for k, v in (owner.get("status") or {}).items() if v or k in ("replicas", "terminatingReplicas")}
+    async def _write_status(self, owner: v1.ReplicaSet, new_status: v1.ReplicaSetStatus) -> None:
+        old = meta.omit_empty(owner.get("status") or {}, "replicas", "terminatingReplicas")
         if old != new_status:
             await self.api.update_status({**owner, "status": new_status})
 
 
 class ReplicationManager(ReplicaSetController):
+    """Handles a ReplicationController as a ReplicaSet, from which only its selector differs."""
+
     name = "replicationcontroller-controller"
     component = "replication-controller"
     api_version = "v1"
     kind = "ReplicationController"
     plural = "replicationcontrollers"
 
-    def selector(self, owner: Object) -> Selector:
+    def selector(self, owner: v1.ReplicaSet) -> Selector:
         """Return the ReplicationController's equality selector; an empty one matches nothing."""
         match_labels = owner["spec"].get("selector")
         return selectors.from_label_selector({"matchLabels": match_labels} if match_labels else None)

@@ -4,12 +4,12 @@
 
 from typing import Any
 
-from minik8s.apimachinery import meta, resourceclaims
+from minik8s.apimachinery import meta, resourceclaims, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resourceclaims import FINALIZER, POD_CLAIM
 from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
@@ -19,12 +19,12 @@ _POD_KEY_PREFIX = "pod:"
 _CLAIM_KEY_PREFIX = "claim:"
 
 
-def is_done(pod: Object) -> bool:
+def is_done(pod: v1.Pod) -> bool:
     """Return whether none of the pod's containers is running or will ever run."""
     return pods.is_terminal(pod) or (meta.is_deleting(pod) and not pods.node_name(pod))
 
 
-def claim_for(pod: Object, name: str, template: Object) -> Object:
+def claim_for(pod: v1.Pod, name: str, template: Object) -> Object:
     """Build the ResourceClaim for the pod's ``spec.resourceClaims`` entry ``name`` from its template."""
     prefix = f"{meta.name(pod)}-{name}-"
     if len(prefix) > _MAX_PREFIX_LENGTH:  # shorten both parts, so that each stays recognizable
@@ -57,11 +57,11 @@ class ResourceClaimController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         self.claims = self.watch(resourceclaims.API_VERSION, "resourceclaims")
         self.templates = self.watch(resourceclaims.API_VERSION, "resourceclaimtemplates")
         self.api = self.client.resource(resourceclaims.API_VERSION, "resourceclaims")
-        self.pods_api = self.client.resource("v1", "pods")
+        self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.events = context.recorder("resource_claim")
         self._created: dict[tuple[str, str], Object] = {}  # by pod and entry, until the watch shows them
         self.pods.add_index("device claim", _claims_of)
@@ -71,7 +71,7 @@ class ResourceClaimController(BaseController):
         self.claims.on_any(self._claim_changed)
         self.templates.on(add=self._enqueue_template_pods)
 
-    def _pod_changed(self, pod: Object) -> None:
+    def _pod_changed(self, pod: v1.Pod) -> None:
         if not pod["spec"].get("resourceClaims"):
             return
         if is_done(pod) or self.pods.get(key_of(pod)) is None:
@@ -103,7 +103,7 @@ class ResourceClaimController(BaseController):
 
     # --- claims for pods
 
-    async def _sync_pod(self, pod: Object) -> None:
+    async def _sync_pod(self, pod: v1.Pod) -> None:
         """Create the pod's claims from their templates and list them in its status. Reserve them if it is bound."""
         claim_names = {}
         for entry in pod["spec"]["resourceClaims"]:
@@ -125,7 +125,7 @@ class ResourceClaimController(BaseController):
         elif pods.node_name(pod):
             await self._reserve(pod)
 
-    async def _ensure_claim(self, pod: Object, name: str, template: str) -> str:
+    async def _ensure_claim(self, pod: v1.Pod, name: str, template: str) -> str:
         """Create the pod's claim for entry ``name`` unless it exists, and return the claim's name."""
         owned = self.claims.by_index("pod", meta.uid(pod))
         claim = next((candidate for candidate in owned if _entry_of(candidate) == name), None)
@@ -141,7 +141,7 @@ class ResourceClaimController(BaseController):
                 self._created[meta.uid(pod), name] = claim
         return meta.name(claim)
 
-    async def _reserve(self, pod: Object) -> None:
+    async def _reserve(self, pod: v1.Pod) -> None:
         """Reserve allocated claims for a pod that was bound without the scheduler."""
         for _, name, is_generated in resourceclaims.names(pod):
             claim = self.claims.get(f"{meta.namespace(pod)}/{name}")
@@ -200,11 +200,11 @@ class ResourceClaimController(BaseController):
         return await self.api.update_status({**claim, "status": status})
 
 
-def _claims_of(pod: Object) -> list[str]:
+def _claims_of(pod: v1.Pod) -> list[str]:
     return [f"{meta.namespace(pod)}/{name}" for name in resourceclaims.known_names(pod)]
 
 
-def _templates_of(pod: Object) -> list[str]:
+def _templates_of(pod: v1.Pod) -> list[str]:
     names = (entry.get("resourceClaimTemplateName") for entry in pod["spec"].get("resourceClaims") or ())
     return [f"{meta.namespace(pod)}/{name}" for name in names if name]
 

@@ -3,23 +3,22 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.selectors import from_set
 from minik8s.controllers import pods
 from minik8s.kubeclient import Informer, labelindex
 from minik8s.kubeclient.informer import key_of
 
 
-def _selector(service: Object) -> dict[str, str]:
+def _selector(service: v1.Service) -> dict[str, str]:
     """Return the Service's selector; empty if its endpoints are not managed by the controllers."""
     spec = service["spec"]
     return {} if spec.get("type") == "ExternalName" else spec.get("selector") or {}
 
 
-def _endpoint_facts(pod: Object) -> tuple[Any, ...]:
+def _endpoint_facts(pod: v1.Pod) -> tuple[Any, ...]:
     """Return the pod fields that appear in an endpoint, so that other pod changes can be ignored."""
-    spec = pod.get("spec") or {}
+    spec = pod["spec"]
     status = pod.get("status") or {}
     return (
         status.get("podIPs"),
@@ -39,7 +38,7 @@ class ServicePods:
     run.
     """
 
-    def __init__(self, services: Informer, pods: Informer) -> None:
+    def __init__(self, services: Informer[v1.Service], pods: Informer[v1.Pod]) -> None:
         self._services = services
         self._pods = pods
         self._listeners: list[Callable[[str], None]] = []
@@ -58,7 +57,7 @@ class ServicePods:
         for listener in self._listeners:
             listener(key)
 
-    def pods_of(self, key: str) -> list[Object]:
+    def pods_of(self, key: str) -> list[v1.Pod]:
         """Return all pods that the Service with this ``namespace/name`` key selects, including unready and terminated
         ones.
         """
@@ -75,7 +74,7 @@ class ServicePods:
 
     # --- services
 
-    def _service_added(self, service: Object) -> None:
+    def _service_added(self, service: v1.Service) -> None:
         key = key_of(service)
         selector = _selector(service)
         selected = labelindex.selected(self._pods, meta.namespace(service), from_set(selector)) if selector else ()
@@ -87,13 +86,13 @@ class ServicePods:
         self._members[key] = members
         self._changed(key)
 
-    def _service_updated(self, old: Object, new: Object) -> None:
+    def _service_updated(self, old: v1.Service, new: v1.Service) -> None:
         if _selector(old) == _selector(new):
             self._changed(key_of(new))
         else:
             self._service_added(new)
 
-    def _service_deleted(self, service: Object) -> None:
+    def _service_deleted(self, service: v1.Service) -> None:
         key = key_of(service)
         for pod_key in self._members.pop(key, ()):
             self._services_of[pod_key].discard(key)
@@ -101,7 +100,7 @@ class ServicePods:
 
     # --- pods
 
-    def _matching(self, pod: Object) -> set[str]:
+    def _matching(self, pod: v1.Pod) -> set[str]:
         """Return the keys of the Services whose selector matches the pod."""
         labels = meta.labels(pod).items()
         service_keys = set()
@@ -124,17 +123,17 @@ class ServicePods:
             self._services_of.pop(pod_key, None)
         return sorted(old_services | new_services)
 
-    def _pod_added(self, pod: Object) -> None:
+    def _pod_added(self, pod: v1.Pod) -> None:
         for key in self._set_services(key_of(pod), self._matching(pod)):
             self._changed(key)
 
-    def _pod_updated(self, old: Object, new: Object) -> None:
+    def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         if meta.labels(old) != meta.labels(new):
             self._pod_added(new)
         elif _endpoint_facts(old) != _endpoint_facts(new):
             for key in sorted(self._services_of.get(key_of(new), ())):
                 self._changed(key)
 
-    def _pod_deleted(self, pod: Object) -> None:
+    def _pod_deleted(self, pod: v1.Pod) -> None:
         for key in self._set_services(key_of(pod), set()):
             self._changed(key)

@@ -85,9 +85,10 @@ class StorageVersionMigrator(BaseController):
     async def _rewrite_all(self, resource: ApiResource) -> None:
         """Rewrite each object with an empty apply. A conflict means that it was rewritten or deleted already."""
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
-        page: Object = {"metadata": {}}
+        continue_token = ""
         while True:
-            page = await api.list(limit=_PAGE_SIZE, continue_=page["metadata"].get("continue") or "")
+            page = await api.list(limit=_PAGE_SIZE, continue_=continue_token)
+            continue_token = page["metadata"].get("continue") or ""
             for item in page["items"]:
                 metadata = item["metadata"]
                 empty_patch = {
@@ -106,7 +107,7 @@ class StorageVersionMigrator(BaseController):
                 except ApiError as error:
                     if not error.conflict and not error.not_found:
                         raise
-            if not page["metadata"].get("continue"):
+            if not continue_token:
                 return
 
     async def _set_condition(self, migration: Object, type_: str, message: str) -> Object:

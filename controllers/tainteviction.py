@@ -5,16 +5,16 @@ The deadline follows from the taint's ``timeAdded`` and the pod's tolerations, s
 without a time, the controller remembers when it first saw them.
 """
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.nodehealth import eviction_time
 from minik8s.controllers.podcontrol import evict
+from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 
-def _no_execute_taints(node: Object) -> list[Object]:
+def _no_execute_taints(node: v1.Node) -> list[v1.Taint]:
     return [t for t in (node.get("spec") or {}).get("taints") or () if t["effect"] == "NoExecute"]
 
 
@@ -25,20 +25,20 @@ class TaintEvictionController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.nodes = self.watch("v1", "nodes")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
         self.pods = self.watch_pods()
-        self.api = self.client.resource("v1", "pods")
+        self.api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.events = context.recorder("taint-eviction-controller")
         self._first_seen: dict[tuple[str, str], float] = {}  # by node name and taint key
         self._scheduled: set[str] = set()  # pods that wait for their toleration to end
         self.nodes.on(self._node_added, self._node_updated, self._node_deleted)
         self.pods.informer.on(self._pod_added, self._pod_updated, lambda pod: self._scheduled.discard(key_of(pod)))
 
-    def _node_added(self, node: Object) -> None:
+    def _node_added(self, node: v1.Node) -> None:
         if _no_execute_taints(node):
             self._enqueue_pods(node)
 
-    def _node_updated(self, old: Object, new: Object) -> None:
+    def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
         if _no_execute_taints(old) != _no_execute_taints(new):
             # A taint that is added again restarts the toleration period.
             old_keys = {taint["key"] for taint in _no_execute_taints(old)}
@@ -47,20 +47,20 @@ class TaintEvictionController(BaseController):
                 self._first_seen.pop((meta.name(new), key), None)
             self._enqueue_pods(new)
 
-    def _node_deleted(self, node: Object) -> None:
+    def _node_deleted(self, node: v1.Node) -> None:
         name = meta.name(node)
         self._first_seen = {(other, key): time for (other, key), time in self._first_seen.items() if other != name}
 
-    def _enqueue_pods(self, node: Object) -> None:
+    def _enqueue_pods(self, node: v1.Node) -> None:
         for pod in self.pods.on_node(meta.name(node)):
             self.queue.add(key_of(pod))
 
-    def _pod_added(self, pod: Object) -> None:
+    def _pod_added(self, pod: v1.Pod) -> None:
         node = self.nodes.get(pods.node_name(pod))
         if node is not None and _no_execute_taints(node):
             self.queue.add(key_of(pod))
 
-    def _pod_updated(self, old: Object, new: Object) -> None:
+    def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         tolerations_changed = old["spec"].get("tolerations") != new["spec"].get("tolerations")
         if tolerations_changed or pods.node_name(old) != pods.node_name(new):
             self._pod_added(new)
@@ -87,7 +87,7 @@ class TaintEvictionController(BaseController):
             return
         await self._evict(pod)
 
-    async def _evict(self, pod: Object) -> None:
+    async def _evict(self, pod: v1.Pod) -> None:
         self.events.event(pod, "Normal", "TaintManagerEviction", f"Marking for deletion Pod {meta.key(pod)}")
         message = "Taint manager: deleting due to NoExecute taint"
         await evict(self.api, pod, "DeletionByTaintManager", message, self.clock())

@@ -1,13 +1,12 @@
 """Deletes finished Jobs after ``ttlSecondsAfterFinished``. Upstream: ``pkg/controller/ttlafterfinished``."""
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 
-def expires(job: Object) -> float | None:
+def expires(job: v1.Job) -> float | None:
     """Return when the Job's TTL expires (seconds since the epoch), or None if it is unfinished or has no TTL."""
     ttl = job["spec"].get("ttlSecondsAfterFinished")
     if ttl is None:
@@ -15,7 +14,8 @@ def expires(job: Object) -> float | None:
     for type_ in ("Complete", "Failed"):
         condition = meta.get_condition(job, type_)
         if condition is not None and condition.get("status") == "True":
-            return meta.parse_time(condition["lastTransitionTime"]) + ttl
+            finished = condition.get("lastTransitionTime")
+            return meta.parse_time(finished) + ttl if finished else None
     return None
 
 
@@ -25,11 +25,11 @@ class TTLAfterFinishedController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.jobs = self.watch("batch/v1", "jobs")
-        self.api = self.client.resource("batch/v1", "jobs")
+        self.jobs: Informer[v1.Job] = self.watch("batch/v1", "jobs")
+        self.api: ResourceClient[v1.Job] = self.client.resource("batch/v1", "jobs")
         self.jobs.on(self._changed, lambda old, new: self._changed(new))
 
-    def _changed(self, job: Object) -> None:
+    def _changed(self, job: v1.Job) -> None:
         if not meta.is_deleting(job) and expires(job) is not None:
             self.queue.add(key_of(job))
 

@@ -2,25 +2,25 @@
 ``pvprotection``.
 """
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, has_finalizer
 from minik8s.apimachinery.volumes import claims_of
 from minik8s.controllers import pods
 from minik8s.controllers._finalizers import add_finalizer, remove_finalizer
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import Informer
+from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 CLAIM_FINALIZER = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER = "kubernetes.io/pv-protection"
 
 
-def index_claims(pods: Informer) -> None:
+def index_claims(pods: Informer[v1.Pod]) -> None:
     """Add the pod index ``claim``, keyed by the claims that a pod uses, including those of its ephemeral volumes."""
     pods.add_index("claim", lambda pod: [f"{meta.namespace(pod)}/{name}" for name in claims_of(pod).values()])
 
 
-def uses(pod: Object, claim: Object) -> bool:
+def uses(pod: v1.Pod, claim: Object) -> bool:
     """Return whether a scheduled pod uses the claim. Unscheduled pods do not count: no kubelet starts a pod with a
     terminating claim.
     """
@@ -43,10 +43,10 @@ class PVCProtectionController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.claims = self.watch("v1", "persistentvolumeclaims")
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         index_claims(self.pods)
         self.api = self.client.resource("v1", "persistentvolumeclaims")
-        self.pod_api = self.client.resource("v1", "pods")
+        self.pod_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.claims.on(self._enqueue_claim, lambda old, new: self._enqueue_claim(new))
         self.pods.on(update=self._pod_updated, delete=self._pod_changed)
 
@@ -54,11 +54,11 @@ class PVCProtectionController(BaseController):
         if meta.is_deleting(claim) or not has_finalizer(claim, CLAIM_FINALIZER):
             self.queue.add(key_of(claim))
 
-    def _pod_updated(self, old: Object, new: Object) -> None:
+    def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         if pods.is_terminal(new) and not pods.is_terminal(old):
             self._pod_changed(new)
 
-    def _pod_changed(self, pod: Object) -> None:
+    def _pod_changed(self, pod: v1.Pod) -> None:
         for name in claims_of(pod).values():
             claim = self.claims.get(f"{meta.namespace(pod)}/{name}")
             if claim is not None and meta.is_deleting(claim):

@@ -7,7 +7,7 @@ Its work queue has one key per CSI volume, and one key per node for updates of `
 import asyncio
 import re
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.volumes import claims_of
 from minik8s.componentbase.process import first_failure
@@ -15,7 +15,7 @@ from minik8s.controllers import pods
 from minik8s.controllers.attachdetach import plan
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.volumeprotection import index_claims
-from minik8s.kubeclient import ApiError, Informer
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import without_managed_fields
 
 #: Prefix of node keys; a volume name cannot contain a slash.
@@ -34,13 +34,13 @@ class AttachDetachController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.pods = self.watch("v1", "pods")
-        self.nodes = self.watch("v1", "nodes")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
         self.claims = self.watch("v1", "persistentvolumeclaims")
         self.volumes = self.watch("v1", "persistentvolumes")
         index_claims(self.pods)
         self.attachments_api = self.client.resource("storage.k8s.io/v1", "volumeattachments")
-        self.nodes_api = self.client.resource("v1", "nodes")
+        self.nodes_api: ResourceClient[v1.Node] = self.client.resource("v1", "nodes")
         drivers = self.client.resource("storage.k8s.io/v1", "csidrivers")
         self.attachments = Informer(self.attachments_api, transform=without_managed_fields)
         self.drivers = Informer(drivers, transform=without_managed_fields)
@@ -75,18 +75,18 @@ class AttachDetachController(BaseController):
         if self._has_csi_volumes.is_set() and claim["spec"].get("volumeName"):
             self.queue.add(claim["spec"]["volumeName"])
 
-    def _pod_changed(self, pod: Object) -> None:
+    def _pod_changed(self, pod: v1.Pod) -> None:
         if not self._has_csi_volumes.is_set():
             return
         for name in claims_of(pod).values():
             if (claim := self.claims.get(f"{meta.namespace(pod)}/{name}")) is not None:
                 self._claim_changed(claim)
 
-    def _node_updated(self, old: Object, new: Object) -> None:
+    def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
         if self._has_csi_volumes.is_set() and _attachment_inputs(old) != _attachment_inputs(new):
             self._node_changed(new)
 
-    def _node_changed(self, node: Object) -> None:
+    def _node_changed(self, node: v1.Node) -> None:
         for attachment in self.attachments.by_index("node", meta.name(node)):
             self.queue.add(_volume_name(attachment))
         if self._has_csi_volumes.is_set():
@@ -144,7 +144,7 @@ class AttachDetachController(BaseController):
         driver = self.drivers.get(volume["spec"]["csi"]["driver"])
         return driver is None or bool(driver["spec"].get("attachRequired", True))
 
-    def _users(self, volume: Object) -> dict[str, list[Object]]:
+    def _users(self, volume: Object) -> dict[str, list[v1.Pod]]:
         """Return the pods that use the volume, grouped by node."""
         reference = volume["spec"].get("claimRef") or {}
         key = f"{reference.get('namespace')}/{reference.get('name')}"
@@ -155,7 +155,7 @@ class AttachDetachController(BaseController):
             or claim["spec"].get("volumeName") != meta.name(volume)
         ):
             return {}
-        pods_by_node: dict[str, list[Object]] = {}
+        pods_by_node: dict[str, list[v1.Pod]] = {}
         for pod in self.pods.by_index("claim", key):
             if pods.node_name(pod) and not pods.is_terminal(pod):
                 pods_by_node.setdefault(pods.node_name(pod), []).append(pod)
@@ -194,7 +194,7 @@ class AttachDetachController(BaseController):
     # --- events
 
     def _record_multi_attach_error(
-        self, volume: Object, node: str, users: dict[str, list[Object]], attachments: dict[str, Object]
+        self, volume: Object, node: str, users: dict[str, list[v1.Pod]], attachments: dict[str, Object]
     ) -> None:
         other_pods = [pod for other in attachments for pod in users.get(other, [])]
         for pod in users[node]:
@@ -208,21 +208,21 @@ class AttachDetachController(BaseController):
                 detail = f"Volume is already used by pod(s) {', '.join(blocking_pods)}"
             self._record_event(pod, volume, f'Multi-Attach error for volume "{meta.name(volume)}" {detail}')
 
-    def _record_attach_error(self, volume: Object, users: list[Object], attachment: Object) -> None:
+    def _record_attach_error(self, volume: Object, users: list[v1.Pod], attachment: Object) -> None:
         error = ((attachment.get("status") or {}).get("attachError") or {}).get("message")
         if not error:
             return
         for pod in users:
             self._record_event(pod, volume, f'AttachVolume.Attach failed for volume "{meta.name(volume)}" : {error}')
 
-    def _prune_event_history(self, volume: str, users: dict[str, list[Object]]) -> None:
+    def _prune_event_history(self, volume: str, users: dict[str, list[v1.Pod]]) -> None:
         """Drop the event history of pods that no longer use the volume."""
         user_uids = {meta.uid(pod) for node_pods in users.values() for pod in node_pods}
         history = {uid: message for uid, message in self._last_events.pop(volume, {}).items() if uid in user_uids}
         if history:
             self._last_events[volume] = history
 
-    def _record_event(self, pod: Object, volume: Object, message: str, *, succeeded: bool = False) -> None:
+    def _record_event(self, pod: v1.Pod, volume: Object, message: str, *, succeeded: bool = False) -> None:
         """Record an attach event on the pod, unless it repeats the last one."""
         last_messages = self._last_events.setdefault(meta.name(volume), {})
         if last_messages.get(meta.uid(pod)) == message:
@@ -268,7 +268,7 @@ def _is_ours(attachment: Object) -> bool:
     return _GENERATED_NAME.fullmatch(meta.name(attachment)) is not None
 
 
-def _attachment_inputs(node: Object) -> object:
+def _attachment_inputs(node: v1.Node) -> object:
     """Return the node fields that affect attachment, so that plain heartbeats can be ignored."""
     status = node.get("status") or {}
     return (

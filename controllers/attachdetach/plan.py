@@ -4,7 +4,7 @@ import hashlib
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 
 #: Upstream's ``maxWaitForUnmountDuration``: how long an unused volume stays attached to an unresponsive node.
@@ -33,7 +33,7 @@ def plan(
     volume: Object | None,
     wanted: Collection[str],
     attached: Mapping[str, str],
-    nodes: Mapping[str, Object],
+    nodes: Mapping[str, v1.Node],
     unwanted: Mapping[str, float],
 ) -> Plan:
     """Return the nodes to which a volume must be attached, and those from which it must be detached.
@@ -61,7 +61,7 @@ def plan(
     return actions
 
 
-def may_detach(node: Object | None, attachment: str, seconds: float) -> bool:
+def may_detach(node: v1.Node | None, attachment: str, seconds: float) -> bool:
     """Return whether the VolumeAttachment named ``attachment`` can safely be deleted.
 
     That is so if the node has unmounted the volume, is deleted (None) or has the out-of-service taint. It is also so

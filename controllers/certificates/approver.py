@@ -3,9 +3,10 @@
 import logging
 import re
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.kubeclient import ResourceClient
 
 log = logging.getLogger(__name__)
 _GROUP = "certificates.k8s.io"
@@ -20,7 +21,7 @@ class CSRApprovingController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.requests = self.watch(f"{_GROUP}/v1", "certificatesigningrequests")
-        self.nodes = context.informers.client.resource("v1", "nodes")
+        self.nodes: ResourceClient[v1.Node] = context.informers.client.resource("v1", "nodes")
         self.api = self.client.resource(f"{_GROUP}/v1", "certificatesigningrequests")
         self.reviews = self.client.resource("authorization.k8s.io/v1", "subjectaccessreviews")
         self.requests.on_any(lambda request: self.queue.add(request["metadata"]["name"]))

@@ -2,14 +2,13 @@
 
 from typing import Any
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.cron import Schedule, ScheduleError
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers.controller_ref import controller_index, owned_index, skip_if_managed_elsewhere
 from minik8s.controllers.cronjob.plan import Plan, reconcile, zone_of
 from minik8s.controllers.job.plan import end_of
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.events import reference
 from minik8s.kubeclient.informer import key_of
 
@@ -20,11 +19,11 @@ class CronJobController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.cronjobs = self.watch("batch/v1", "cronjobs")
-        self.jobs = self.watch("batch/v1", "jobs")
+        self.cronjobs: Informer[v1.CronJob] = self.watch("batch/v1", "cronjobs")
+        self.jobs: Informer[v1.Job] = self.watch("batch/v1", "jobs")
         self.jobs.add_index("controller", controller_index)
-        self.api = self.client.resource("batch/v1", "cronjobs")
-        self.jobs_api = self.client.resource("batch/v1", "jobs")
+        self.api: ResourceClient[v1.CronJob] = self.client.resource("batch/v1", "cronjobs")
+        self.jobs_api: ResourceClient[v1.Job] = self.client.resource("batch/v1", "jobs")
         self.events = context.recorder("cronjob-controller")
         self.cronjobs.on(
             lambda obj: self.queue.add(key_of(obj)),
@@ -37,10 +36,10 @@ class CronJobController(BaseController):
         self._written: dict[str, int] = {}
         self._deleted_jobs: set[str] = set()
 
-    def _deleted(self, cronjob: Object) -> None:
+    def _deleted(self, cronjob: v1.CronJob) -> None:
         self._written.pop(key_of(cronjob), None)
 
-    def _job_changed(self, job: Object) -> None:
+    def _job_changed(self, job: v1.Job) -> None:
         owner = meta.controller_of(job)
         if owner is not None and owner["kind"] == "CronJob":
             self.queue.add(f"{meta.namespace(job)}/{owner['name']}")
@@ -59,7 +58,7 @@ class CronJobController(BaseController):
         if plan.wait is not None:
             self.queue.add_after(key, plan.wait)
 
-    def _schedule(self, cronjob: Object) -> Schedule | None:
+    def _schedule(self, cronjob: v1.CronJob) -> Schedule | None:
         """Return the CronJob's parsed schedule. If the schedule or time zone is invalid, record a warning event and
         return None.
 
@@ -79,7 +78,7 @@ class CronJobController(BaseController):
             self.events.event(cronjob, "Warning", "UnparseableSchedule", message)
             return None
 
-    async def _jobs_of(self, cronjob: Object) -> list[Object]:
+    async def _jobs_of(self, cronjob: v1.CronJob) -> list[v1.Job]:
         """Return the CronJob's Jobs. Active Jobs missing from the cache are fetched from the API server."""
         cached = self.jobs.by_index("controller", owned_index(cronjob))
         jobs = {meta.uid(job): job for job in cached if meta.uid(job) not in self._deleted_jobs}
@@ -93,7 +92,7 @@ class CronJobController(BaseController):
                     jobs[meta.uid(job)] = job
         return list(jobs.values())
 
-    async def _get_job(self, cronjob: Object, name: str) -> Object | None:
+    async def _get_job(self, cronjob: v1.CronJob, name: str) -> v1.Job | None:
         try:
             return await self.jobs_api.get(name, meta.namespace(cronjob))
         except ApiError as error:
@@ -101,7 +100,7 @@ class CronJobController(BaseController):
                 return None
             raise
 
-    async def _apply(self, cronjob: Object, plan: Plan) -> None:
+    async def _apply(self, cronjob: v1.CronJob, plan: Plan) -> None:
         for event in plan.events:
             self.events.event(cronjob, *event)
         for job in plan.delete:
@@ -113,10 +112,10 @@ class CronJobController(BaseController):
             written = await self.api.update_status({**cronjob, "status": plan.status})
             self._written[key_of(cronjob)] = int(written["metadata"]["resourceVersion"])
 
-    async def _create(self, cronjob: Object, plan: Plan) -> None:
+    async def _create(self, cronjob: v1.CronJob, plan: Plan) -> None:
         """Create the Job that is due, or find it if it exists already, and add it to the plan's ``status.active``."""
         assert plan.create is not None
-        job: Object | None
+        job: v1.Job | None
         try:
             job = await self.jobs_api.create(plan.create)
         except ApiError as error:
@@ -131,7 +130,7 @@ class CronJobController(BaseController):
         if job is not None and meta.is_controlled_by(job, cronjob) and end_of(job) is None:
             plan.status.setdefault("active", []).append(reference(job))
 
-    async def _delete(self, cronjob: Object, job: Object) -> None:
+    async def _delete(self, cronjob: v1.CronJob, job: v1.Job) -> None:
         try:
             await self.jobs_api.delete(
                 meta.name(job), meta.namespace(job), propagation_policy="Background", uid=meta.uid(job)
@@ -146,7 +145,7 @@ class CronJobController(BaseController):
         self.events.event(cronjob, "Normal", "SuccessfulDelete", f"Deleted job {meta.name(job)}")
 
 
-def _significant_fields(status: Object) -> Any:
+def _significant_fields(status: v1.CronJobStatus) -> Any:
     """Return the status fields whose change justifies a write; the Jobs' resourceVersions are left out."""
     active = sorted(job.get("uid", "") for job in status.get("active") or ())
     return active, status.get("lastScheduleTime"), status.get("lastSuccessfulTime")

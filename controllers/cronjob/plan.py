@@ -5,7 +5,7 @@ from datetime import datetime, tzinfo
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.cron import Schedule, load_zone
-from minik8s.apimachinery.meta import Object, ReadOnlyObject
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers.job.plan import end_of
 
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
@@ -23,9 +23,9 @@ class Plan:
     - ``wait``: seconds until the next scheduled time, or None if there is none.
     """
 
-    create: Object | None = None
-    delete: list[Object] = field(default_factory=list)
-    status: Object = field(default_factory=dict)
+    create: v1.Job | None = None
+    delete: list[v1.Job] = field(default_factory=list)
+    status: v1.CronJobStatus = field(default_factory=v1.CronJobStatus)
     events: list[tuple[str, str, str]] = field(default_factory=list)
     wait: float | None = None
 
@@ -35,13 +35,13 @@ def zone_of(cronjob: v1.CronJob) -> tzinfo:
     return load_zone(cronjob["spec"].get("timeZone") or "")
 
 
-def reconcile(cronjob: v1.CronJob, jobs: list[Object], schedule: Schedule, now: float) -> Plan:
+def reconcile(cronjob: v1.CronJob, jobs: list[v1.Job], schedule: Schedule, now: float) -> Plan:
     """Plan one sync of a CronJob. Only Jobs in ``status.active`` count as running; those absent from ``jobs`` are
     reported missing.
     """
     spec = cronjob["spec"]
     old_status = cronjob.get("status") or {}
-    plan = Plan(status={k: old_status[k] for k in ("lastScheduleTime", "lastSuccessfulTime") if old_status.get(k)})
+    plan = Plan(status=meta.omit_empty(meta.pick(old_status, "lastScheduleTime", "lastSuccessfulTime")))
     active = {reference.get("uid", ""): reference for reference in old_status.get("active") or ()}
     unfinished = [job for job in jobs if end_of(job) is None]
     running = [job for job in unfinished if meta.uid(job) in active]
@@ -59,7 +59,7 @@ def reconcile(cronjob: v1.CronJob, jobs: list[Object], schedule: Schedule, now: 
     return plan
 
 
-def _report_unexpected_jobs(plan: Plan, unlisted: list[Object]) -> None:
+def _report_unexpected_jobs(plan: Plan, unlisted: list[v1.Job]) -> None:
     """Add a warning event for each unfinished Job that ``status.active`` does not list."""
     # The Job to create exists already if the last status write failed.
     expected_name = meta.name(plan.create) if plan.create else None
@@ -69,7 +69,7 @@ def _report_unexpected_jobs(plan: Plan, unlisted: list[Object]) -> None:
             plan.events.append(("Warning", "UnexpectedJob", message))
 
 
-def _record_finished_jobs(plan: Plan, old_status: ReadOnlyObject, jobs: list[Object]) -> None:
+def _record_finished_jobs(plan: Plan, old_status: v1.CronJobStatus, jobs: list[v1.Job]) -> None:
     """Add an event for each Job that has just finished, and advance ``lastSuccessfulTime``."""
     was_active = {reference.get("uid") for reference in old_status.get("active") or ()}
     for job in jobs:
@@ -84,7 +84,7 @@ def _record_finished_jobs(plan: Plan, old_status: ReadOnlyObject, jobs: list[Obj
             plan.status["lastSuccessfulTime"] = finished
 
 
-def _clean_up_finished_jobs(plan: Plan, spec: ReadOnlyObject, jobs: list[Object]) -> None:
+def _clean_up_finished_jobs(plan: Plan, spec: ReadOnlyObject, jobs: list[v1.Job]) -> None:
     """Plan the deletion of the oldest finished Jobs beyond the history limits."""
     for type_, limit_field, default in (
         ("Complete", "successfulJobsHistoryLimit", 3),
@@ -97,7 +97,7 @@ def _clean_up_finished_jobs(plan: Plan, spec: ReadOnlyObject, jobs: list[Object]
         plan.delete += ended[: max(0, len(ended) - limit)]
 
 
-def _schedule(plan: Plan, cronjob: v1.CronJob, running: list[Object], schedule: Schedule, now: float) -> None:
+def _schedule(plan: Plan, cronjob: v1.CronJob, running: list[v1.Job], schedule: Schedule, now: float) -> None:
     """Plan the next wake-up, and the Job that is due if the concurrency policy allows it."""
     spec = cronjob["spec"]
     old_status = cronjob.get("status") or {}
@@ -141,13 +141,13 @@ def _missed_many(schedule: Schedule, earliest: float, now: float) -> bool:
     return missed > _TOO_MANY_MISSED
 
 
-def make_job(cronjob: v1.CronJob, due: float) -> Object:
+def make_job(cronjob: v1.CronJob, due: float) -> v1.Job:
     """Build the Job for a scheduled time. Its name is derived from that time, so it cannot be created twice."""
     template = cronjob["spec"]["jobTemplate"]
     source = template.get("metadata") or {}
     zone = zone_of(cronjob)
     stamp = datetime.fromtimestamp(due, zone).isoformat().replace("+00:00", "Z")
-    metadata: Object = {
+    metadata: v1.ObjectMeta = {
         "name": f"{meta.name(cronjob)}-{int(due) // 60}",
         "namespace": meta.namespace(cronjob),
         "labels": dict(source.get("labels") or {}),

@@ -2,8 +2,7 @@
 
 import orjson
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers import pods
 from minik8s.controllers.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
@@ -15,6 +14,7 @@ from minik8s.controllers.history import ControllerHistory, HashCollision, hash_o
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.podcontrol import PodControl, slow_start
 from minik8s.controllers.throttle import SyncThrottle
+from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 #: The most pods created, and the most deleted, in one sync, as upstream.
@@ -32,16 +32,16 @@ class DaemonSetController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.pods = self.watch_pods()
-        self.nodes = self.watch("v1", "nodes")
-        self.sets = self.watch("apps/v1", "daemonsets")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
+        self.sets: Informer[v1.DaemonSet] = self.watch("apps/v1", "daemonsets")
         self.revisions = ControllerHistory(self.client, self.watch("apps/v1", "controllerrevisions"))
         self.expectations = ControllerExpectations()
         self.throttle = SyncThrottle(self.queue)
         self.backoff = FailedPodBackoff()
         self.events = context.recorder("daemonset-controller")
         self.control = PodControl(self.client, self.events)
-        self.api = self.client.resource("apps/v1", "daemonsets")
-        self.pods_api = self.client.resource("v1", "pods")
+        self.api: ResourceClient[v1.DaemonSet] = self.client.resource("apps/v1", "daemonsets")
+        self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.sets.on(
             lambda owner: self.queue.add(key_of(owner)),
             lambda old, new: self._enqueue_throttled(key_of(new)),
@@ -54,7 +54,7 @@ class DaemonSetController(BaseController):
 
     # --- event handlers
 
-    def _set_deleted(self, owner: Object) -> None:
+    def _set_deleted(self, owner: v1.DaemonSet) -> None:
         self.expectations.forget(key_of(owner))
         self.throttle.forget(key_of(owner))
         self.revisions.forget(meta.uid(owner))
@@ -66,7 +66,7 @@ class DaemonSetController(BaseController):
     def _enqueue_throttled(self, key: str) -> None:
         self.throttle.add(key, self.nodes.count())  # a sync looks at every Node
 
-    def _node_updated(self, old: Object, new: Object) -> None:
+    def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
         """Enqueue affected DaemonSets when a Node's labels or taints change; ignore heartbeats."""
         old_taints = (old.get("spec") or {}).get("taints")
         new_taints = (new.get("spec") or {}).get("taints")
@@ -92,7 +92,10 @@ class DaemonSetController(BaseController):
             revision = await self.revisions.update_revision(owner, history)
         except HashCollision:
             old_status = owner.get("status") or {}
-            new_status = {**old_status, "collisionCount": (old_status.get("collisionCount") or 0) + 1}
+            new_status: v1.DaemonSetStatus = {
+                **old_status,
+                "collisionCount": (old_status.get("collisionCount") or 0) + 1,
+            }
             await self.api.update_status({**owner, "status": new_status})
             return
         # Before the pods are listed: one that arrives during an adoption would be neither expected nor in the list.
@@ -111,7 +114,7 @@ class DaemonSetController(BaseController):
         if error is not None:
             raise error
 
-    def _requeue_when_available(self, key: str, owner: Object, daemon_pods: list[Object]) -> None:
+    def _requeue_when_available(self, key: str, owner: v1.DaemonSet, daemon_pods: list[v1.Pod]) -> None:
         """Requeue the DaemonSet for the time when its next ready pod passes ``minReadySeconds``."""
         min_ready = owner["spec"].get("minReadySeconds") or 0
         delays = [pods.ready_since(p) + min_ready - self.clock() for p in daemon_pods if min_ready and pods.is_ready(p)]
@@ -119,7 +122,7 @@ class DaemonSetController(BaseController):
         if pending:
             self.queue.add_after(key, min(pending) + 0.01)
 
-    async def _claim(self, owner: Object) -> list[Object]:
+    async def _claim(self, owner: v1.DaemonSet) -> list[v1.Pod]:
         manager = ControllerRefManager(owner, self.api, self.pods_api)
         return await manager.claim_objects(
             selector_of(owner),
@@ -127,7 +130,9 @@ class DaemonSetController(BaseController):
             [p.object for p in self.pods.orphans(meta.namespace(owner), selector_of(owner))],
         )
 
-    async def _apply(self, key: str, owner: Object, plan: Plan, revision: Object) -> Exception | None:
+    async def _apply(
+        self, key: str, owner: v1.DaemonSet, plan: Plan, revision: v1.ControllerRevision
+    ) -> Exception | None:
         """Create and delete the planned pods. An error is returned, so that the status is still written."""
         for pod in plan.failed:
             backoff_key = (meta.uid(owner), owner["metadata"].get("generation"), target_of(pod))
@@ -161,8 +166,8 @@ class DaemonSetController(BaseController):
             )
         return None
 
-    async def _write_status(self, owner: Object, new_status: Object) -> None:
+    async def _write_status(self, owner: v1.DaemonSet, new_status: v1.DaemonSetStatus) -> None:
         old_status = owner.get("status") or {}
-        significant = {k: v for k, v in old_status.items() if v or k in _REQUIRED_STATUS_FIELDS}
+        significant = meta.omit_empty(old_status, *_REQUIRED_STATUS_FIELDS)
         if significant != new_status:
             await self.api.update_status({**owner, "status": new_status})

@@ -1,7 +1,6 @@
 """Decides on which Nodes a DaemonSet's pods run, and builds pods pinned to a Node."""
 
 import copy
-from typing import Any
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
@@ -19,7 +18,7 @@ _TOLERATED = (
 )
 
 
-def tolerations(pod_spec: v1.PodSpec) -> list[Any]:
+def tolerations(pod_spec: v1.PodSpec) -> list[v1.Toleration]:
     """Return the template's tolerations plus the default ones that keep daemons on unhealthy Nodes.
 
     A default replaces the template's own form of it, which may have ``tolerationSeconds``.
@@ -29,14 +28,14 @@ def tolerations(pod_spec: v1.PodSpec) -> list[Any]:
     if pod_spec.get("hostNetwork"):
         defaults.append(("node.kubernetes.io/network-unavailable", "NoSchedule"))
     for key, effect in defaults:
-        toleration = {"key": key, "operator": "Exists", "effect": effect}
+        toleration: v1.Toleration = {"key": key, "operator": "Exists", "effect": effect}
         combined = [toleration if _untimed(own) == toleration else own for own in combined]
         if toleration not in combined:
             combined.append(toleration)
     return combined
 
 
-def _untimed(toleration: Any) -> Object:
+def _untimed(toleration: v1.Toleration) -> Object:
     return {field: value for field, value in toleration.items() if field != "tolerationSeconds"}
 
 
@@ -68,25 +67,23 @@ def target_of(pod: v1.Pod) -> str:
     return ""
 
 
-def make_pod(owner: v1.DaemonSet, revision: Object, node: str) -> Object:
+def make_pod(owner: v1.DaemonSet, revision: v1.ControllerRevision, node: str) -> v1.Pod:
     """Build a daemon pod with a node affinity that lets the scheduler bind it only to ``node``."""
     template = template_of(revision)
     template_metadata = template.get("metadata") or {}
     labels = {**(template_metadata.get("labels") or {}), POD_LABEL: hash_of(revision)}
     if generation := meta.annotations(owner).get("deprecated.daemonset.template.generation"):
         labels["pod-template-generation"] = generation
-    metadata: Object = {
+    metadata: v1.ObjectMeta = {
         "generateName": f"{meta.name(owner)}-",
         "namespace": meta.namespace(owner),
         "labels": labels,
         "ownerReferences": [meta.controller_reference(owner)],
     }
-    for field in ("annotations", "finalizers"):
-        if template_metadata.get(field):
-            metadata[field] = template_metadata[field]
+    metadata.update(meta.omit_empty(meta.pick(template_metadata, "annotations", "finalizers")))
     spec = copy.deepcopy(template["spec"])
     spec["tolerations"] = tolerations(spec)
-    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    term: v1.NodeSelectorTerm = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
     node_affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
     node_affinity["requiredDuringSchedulingIgnoredDuringExecution"] = {"nodeSelectorTerms": [term]}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

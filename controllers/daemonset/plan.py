@@ -3,7 +3,6 @@
 from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.daemonset.placement import should_run, target_of
 from minik8s.controllers.history import POD_LABEL
@@ -21,10 +20,10 @@ class Plan:
     """
 
     create: list[str] = field(default_factory=list)
-    delete: list[Object] = field(default_factory=list)
-    failed: list[Object] = field(default_factory=list)
-    status: Object = field(default_factory=dict)
-    succeeded: list[Object] = field(default_factory=list)
+    delete: list[v1.Pod] = field(default_factory=list)
+    failed: list[v1.Pod] = field(default_factory=list)
+    status: v1.DaemonSetStatus = field(default_factory=v1.DaemonSetStatus)
+    succeeded: list[v1.Pod] = field(default_factory=list)
 
 
 @dataclass
@@ -36,15 +35,15 @@ class _NodeState:
     node: v1.Node
     start: bool
     stay: bool
-    pods: list[Object] = field(default_factory=list)
+    pods: list[v1.Pod] = field(default_factory=list)
 
-    def live_pods(self) -> list[Object]:
+    def live_pods(self) -> list[v1.Pod]:
         """Return the pods that are not being deleted."""
         return [pod for pod in self.pods if not meta.is_deleting(pod)]
 
 
 def reconcile(
-    owner: v1.DaemonSet, nodes: list[Object], daemon_pods: list[Object], current_hash: str, now: float
+    owner: v1.DaemonSet, nodes: list[v1.Node], daemon_pods: list[v1.Pod], current_hash: str, now: float
 ) -> Plan:
     """Return the pod creations, pod deletions and status for one sync of the DaemonSet ``owner``.
 
@@ -52,7 +51,7 @@ def reconcile(
     """
     plan = Plan()
     states = {meta.name(n): _NodeState(n, *should_run(owner, n)) for n in nodes}
-    nodeless: list[Object] = []
+    nodeless: list[v1.Pod] = []
     for pod in sorted(daemon_pods, key=_seniority):
         if pods.is_terminal(pod) and meta.is_deleting(pod):
             continue  # only a finalizer keeps it
@@ -161,7 +160,7 @@ def _surge_update(
     surging = 0
     excess_available = -sum(state.start for state in states)
     waiting: list[str] = []
-    misscheduled: list[Object] = []
+    misscheduled: list[v1.Pod] = []
     for state in states:
         live = state.live_pods()
         old = next((p for p in live if not _is_current(p, current_hash)), None)
@@ -189,7 +188,7 @@ def _surge_update(
     plan.delete += misscheduled[: max(0, excess_available)]
 
 
-def _status(owner: v1.DaemonSet, states: list[_NodeState], current_hash: str, now: float) -> Object:
+def _status(owner: v1.DaemonSet, states: list[_NodeState], current_hash: str, now: float) -> v1.DaemonSetStatus:
     """Compute the DaemonSet's status. Of several pods on a Node, only the oldest counts."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     desired = 0
@@ -210,17 +209,17 @@ def _status(owner: v1.DaemonSet, states: list[_NodeState], current_hash: str, no
                 updated += _is_current(oldest, current_hash)
         elif state.pods:
             misscheduled += 1
-    required = {
+    required: v1.DaemonSetStatus = {
         "currentNumberScheduled": scheduled,
         "numberMisscheduled": misscheduled,
         "desiredNumberScheduled": desired,
         "numberReady": ready,
         "observedGeneration": owner["metadata"].get("generation", 0),
     }
-    optional = {
+    optional: v1.DaemonSetStatus = {
         "updatedNumberScheduled": updated,
         "numberAvailable": available,
         "numberUnavailable": desired - available,
         "collisionCount": (owner.get("status") or {}).get("collisionCount") or 0,
     }
-    return {**required, **{k: v for k, v in optional.items() if v}}
+    return {**required, **meta.omit_empty(optional)}

@@ -1,21 +1,20 @@
 """The Deployment controller: watches Deployments, their ReplicaSets and pods, and applies the plan."""
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers import controller_ref
 from minik8s.controllers.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
 from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.deployment import status, template
 from minik8s.controllers.deployment.plan import Plan, reconcile
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 #: The delay of a sync that found the ReplicaSet cache stale, unless a watch event comes first.
 _STALE_RETRY_SECONDS = 1.0
 
 
-def _hash_index(rs: Object) -> list[str]:
+def _hash_index(rs: v1.ReplicaSet) -> list[str]:
     return [f"{meta.namespace(rs)}/{meta.labels(rs).get(template.HASH_LABEL, '')}"]
 
 
@@ -25,20 +24,20 @@ class DeploymentController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.deployments = self.watch("apps/v1", "deployments")
-        self.sets = self.watch("apps/v1", "replicasets")
+        self.deployments: Informer[v1.Deployment] = self.watch("apps/v1", "deployments")
+        self.sets: Informer[v1.ReplicaSet] = self.watch("apps/v1", "replicasets")
         self.pods = self.watch_pods()
         self.sets.add_index("controller", controller_ref.controller_index)
         self.sets.add_index("hash", _hash_index)
-        self.api = self.client.resource("apps/v1", "deployments")
-        self.sets_api = self.client.resource("apps/v1", "replicasets")
+        self.api: ResourceClient[v1.Deployment] = self.client.resource("apps/v1", "deployments")
+        self.sets_api: ResourceClient[v1.ReplicaSet] = self.client.resource("apps/v1", "replicasets")
         self.events = context.recorder("deployment-controller")
         self.deployments.on_any(lambda d: self.queue.add(key_of(d)))
         self.dependents = Dependents(self.deployments, "Deployment", self.queue.add)
         self.dependents.watch(self.sets)
         self.pods.informer.on(delete=self._pod_deleted)
 
-    def _pod_deleted(self, pod: Object) -> None:
+    def _pod_deleted(self, pod: v1.Pod) -> None:
         """Enqueue the pod's Deployment if it uses the Recreate strategy, which waits for the last old pod to be
         deleted.
         """
@@ -68,7 +67,7 @@ class DeploymentController(BaseController):
         if plan.recheck_after is not None:
             self.queue.add_after(key, plan.recheck_after)
 
-    async def _claim(self, deployment: Object) -> list[Object]:
+    async def _claim(self, deployment: v1.Deployment) -> list[v1.ReplicaSet]:
         manager = ControllerRefManager(deployment, self.api, self.sets_api)
         return await manager.claim_objects(
             selector_of(deployment),
@@ -76,7 +75,7 @@ class DeploymentController(BaseController):
             self.sets.by_index("controller", f"{meta.namespace(deployment)}/"),
         )
 
-    async def _has_unseen_orphan(self, wanted: Object) -> bool:
+    async def _has_unseen_orphan(self, wanted: v1.ReplicaSet) -> bool:
         """Return whether a deleted Deployment has orphaned a ReplicaSet like ``wanted``, unknown to the cache.
 
         Each kind has its own watch, so a new Deployment can arrive first. It must adopt that set, not create a second.
@@ -96,7 +95,7 @@ class DeploymentController(BaseController):
                 return True
         return False
 
-    def _old_pods_running(self, deployment: Object, sets: list[Object]) -> bool:
+    def _old_pods_running(self, deployment: v1.Deployment, sets: list[v1.ReplicaSet]) -> bool:
         wanted = deployment["spec"]["template"]
         return any(
             (pod.object.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
@@ -105,7 +104,7 @@ class DeploymentController(BaseController):
             for pod in self.pods.owned_by(rs)
         )
 
-    async def _apply(self, deployment: Object, plan: Plan) -> None:
+    async def _apply(self, deployment: v1.Deployment, plan: Plan) -> None:
         if plan.create is not None and not await self._create(deployment, plan):
             return
         for name, rs in plan.update.items():
@@ -115,13 +114,13 @@ class DeploymentController(BaseController):
             await self._delete_replica_set(rs)
         # The status subresource takes annotations along with the status, as upstream's does: one write for both.
         if plan.deployment is not deployment:
-            await self.api.update_status(dict(plan.deployment))
+            await self.api.update_status(plan.deployment)
 
-    def _record_event(self, deployment: Object, plan: Plan, name: str) -> None:
+    def _record_event(self, deployment: v1.Deployment, plan: Plan, name: str) -> None:
         if name in plan.events:
             self.events.event(deployment, *plan.events[name])
 
-    async def _create(self, deployment: Object, plan: Plan) -> bool:
+    async def _create(self, deployment: v1.Deployment, plan: Plan) -> bool:
         """Create the new ReplicaSet and return whether it exists. A failure is recorded in the Deployment's status."""
         assert plan.create is not None
         try:
@@ -134,7 +133,7 @@ class DeploymentController(BaseController):
             latest = self.deployments.get(key_of(deployment)) or deployment
             message = f'Failed to create new replica set "{meta.name(plan.create)}": {error}'
             if status.has_deadline(latest):
-                new_status = {**(latest.get("status") or {})}
+                new_status: v1.DeploymentStatus = {**(latest.get("status") or {})}
                 failure = status.condition("Progressing", "False", status.CREATE_ERROR, message, self.clock())
                 status.put(new_status, failure)
                 await self.api.update_status({**latest, "status": new_status})
@@ -143,7 +142,7 @@ class DeploymentController(BaseController):
         self._record_event(deployment, plan, meta.name(plan.create))
         return True
 
-    async def _handle_name_conflict(self, deployment: Object, wanted: Object) -> bool:
+    async def _handle_name_conflict(self, deployment: v1.Deployment, wanted: v1.ReplicaSet) -> bool:
         """Handle an AlreadyExists error from creating the ReplicaSet ``wanted``.
 
         Return True if the existing ReplicaSet belongs to this Deployment and has the same template, meaning that the
@@ -155,12 +154,12 @@ class DeploymentController(BaseController):
         if is_owned and template.equal(existing["spec"]["template"], deployment["spec"]["template"]):
             return True
         # Update the version that the name was derived from: if the count has been raised since, this conflicts.
-        new_status = {**(deployment.get("status") or {})}
+        new_status: v1.DeploymentStatus = {**(deployment.get("status") or {})}
         new_status["collisionCount"] = (new_status.get("collisionCount") or 0) + 1
         await self.api.update_status({**deployment, "status": new_status})
         return False
 
-    async def _delete_replica_set(self, rs: Object) -> None:
+    async def _delete_replica_set(self, rs: v1.ReplicaSet) -> None:
         try:
             await self.sets_api.delete(meta.name(rs), meta.namespace(rs), uid=meta.uid(rs))
         except ApiError as error:

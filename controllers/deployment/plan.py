@@ -11,10 +11,8 @@ compares pod templates and builds a new ReplicaSet, and ``status`` computes the 
 """
 
 from dataclasses import dataclass, field
-from typing import Any
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment import revision, status, strategy, template
 from minik8s.controllers.deployment.strategy import replicas_of
 
@@ -32,14 +30,16 @@ class Plan:
     """
 
     deployment: v1.Deployment
-    create: Object | None = None
-    update: dict[str, Object] = field(default_factory=dict)
-    delete: list[Object] = field(default_factory=list)
+    create: v1.ReplicaSet | None = None
+    update: dict[str, v1.ReplicaSet] = field(default_factory=dict)
+    delete: list[v1.ReplicaSet] = field(default_factory=list)
     events: dict[str, tuple[str, str, str]] = field(default_factory=dict)
     recheck_after: float | None = None
 
 
-def reconcile(deployment: v1.Deployment, replica_sets: list[Object], *, old_pods_running: bool, now: float) -> Plan:
+def reconcile(
+    deployment: v1.Deployment, replica_sets: list[v1.ReplicaSet], *, old_pods_running: bool, now: float
+) -> Plan:
     """Plan one sync of a Deployment from the ReplicaSets that it owns.
 
     ``old_pods_running`` says that a pod of an old ReplicaSet has not terminated; only the Recreate strategy waits
@@ -66,26 +66,26 @@ def reconcile(deployment: v1.Deployment, replica_sets: list[Object], *, old_pods
 class _Rollout:
     """Builds the plan for one rollout step. ``sets`` holds the ReplicaSets after it, by name and oldest first."""
 
-    def __init__(self, deployment: v1.Deployment, replica_sets: list[Object], now: float) -> None:
+    def __init__(self, deployment: v1.Deployment, replica_sets: list[v1.ReplicaSet], now: float) -> None:
         self.now = now
         self.deployment = deployment
-        self.status: Object = dict(deployment.get("status") or {})
+        self.status: v1.DeploymentStatus = {**(deployment.get("status") or {})}
         self.status["conditions"] = list(self.status.get("conditions") or ())
         self.plan = Plan(deployment)
         self.revision: int | None = None
         self.sets = {meta.name(rs): rs for rs in sorted(replica_sets, key=_creation_order)}
         self.initial_sizes = {name: replicas_of(rs) for name, rs in self.sets.items()}
-        self.new: Object | None = None
+        self.new: v1.ReplicaSet | None = None
 
     # --- the ReplicaSets
 
-    def all_sets(self) -> list[Object]:
+    def all_sets(self) -> list[v1.ReplicaSet]:
         return list(self.sets.values())
 
-    def old(self) -> list[Object]:
+    def old(self) -> list[v1.ReplicaSet]:
         return [rs for rs in self.all_sets() if self.new is None or meta.name(rs) != meta.name(self.new)]
 
-    def current(self) -> Object | None:
+    def current(self) -> v1.ReplicaSet | None:
         """Return the oldest ReplicaSet whose template equals the Deployment's, if any."""
         desired = self.deployment["spec"]["template"]
         return next((rs for rs in self.all_sets() if template.equal(rs["spec"]["template"], desired)), None)
@@ -102,9 +102,9 @@ class _Rollout:
             annotations = revision.inherited(self.deployment, self.new, next_revision)
             min_ready = self.deployment["spec"].get("minReadySeconds") or 0
             if annotations != meta.annotations(self.new):
-                self._update_set(self.new, annotations=annotations)
+                self._update_set(_annotated(self.new, annotations))
             if (self.new["spec"].get("minReadySeconds") or 0) != min_ready:
-                self._update_set(self.new, minReadySeconds=min_ready)
+                self._update_set({**self.new, "spec": {**self.new["spec"], "minReadySeconds": min_ready}})
             self.revision = revision.number_of(self.new)
             if status.has_deadline(self.deployment) and unreported:
                 self._set_progressing(status.FOUND, f'Found new replica set "{meta.name(self.new)}"')
@@ -137,11 +137,8 @@ class _Rollout:
     def _set_progressing(self, reason: str, message: str) -> None:
         status.put(self.status, status.condition("Progressing", "True", reason, message, self.now))
 
-    def _update_set(self, rs: v1.ReplicaSet, *, annotations: dict[str, str] | None = None, **spec: Any) -> None:
-        name = meta.name(rs)
-        changed = {**rs, "spec": {**rs["spec"], **spec}}
-        if annotations is not None:
-            changed["metadata"] = {**rs["metadata"], "annotations": annotations}
+    def _update_set(self, changed: v1.ReplicaSet) -> None:
+        name = meta.name(changed)
         self.sets[name] = changed
         if self.new is not None and meta.name(self.new) == name:
             self.new = changed
@@ -154,7 +151,7 @@ class _Rollout:
         annotations = {**meta.annotations(rs), **revision.size_annotations(replicas_of(self.deployment), surge)}
         if size == old_size and annotations == meta.annotations(rs):
             return False
-        self._update_set(rs, annotations=annotations, replicas=size)
+        self._update_set({**_annotated(rs, annotations), "spec": {**rs["spec"], "replicas": size}})
         return size != old_size
 
     # --- scaling
@@ -227,7 +224,7 @@ class _Rollout:
         healthy = self._scale_down_healthy(min_available)
         return unhealthy + healthy > 0
 
-    def _scale_down_unhealthy(self, old: list[Object], max_scale_down: int) -> int:
+    def _scale_down_unhealthy(self, old: list[v1.ReplicaSet], max_scale_down: int) -> int:
         removed = 0
         for rs in old:
             available = strategy.counted([rs], "availableReplicas")
@@ -294,7 +291,7 @@ class _Rollout:
             status.copy_failure(new_status, self.new, self.all_sets())
         self.plan.recheck_after = status.recheck_after(self.deployment, new_status, self.now)
         deployment = self.deployment
-        significant = {k: v for k, v in old_status.items() if v or k in ("collisionCount", "terminatingReplicas")}
+        significant = meta.omit_empty(old_status, "collisionCount", "terminatingReplicas")
         if new_status != significant:
             deployment = {**deployment, "status": new_status}
         if self.revision and revision.number_of(self.deployment) != self.revision:
@@ -312,6 +309,10 @@ class _Rollout:
                 direction = "up" if after > before else "down"
                 message = f"Scaled {direction} replica set {name} from {before} to {after}"
                 self.plan.events[name] = ("Normal", "ScalingReplicaSet", message)
+
+
+def _annotated(rs: v1.ReplicaSet, annotations: dict[str, str]) -> v1.ReplicaSet:
+    return {**rs, "metadata": {**rs["metadata"], "annotations": annotations}}
 
 
 def _creation_order(rs: v1.ReplicaSet) -> tuple[str, str]:

@@ -3,9 +3,9 @@ wait`` read them.
 """
 
 from collections.abc import Sequence
+from typing import Literal
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.controllers.deployment.strategy import counted, max_unavailable, replicas_of, total
 
 _NO_DEADLINE = 2**31 - 1
@@ -24,11 +24,11 @@ def has_deadline(deployment: v1.Deployment) -> bool:
     return deadline is not None and deadline != _NO_DEADLINE
 
 
-def progressing(status: Object) -> Object | None:
+def progressing(status: v1.DeploymentStatus) -> v1.Condition | None:
     return meta.get_condition({"status": status}, "Progressing")
 
 
-def condition(type_: str, state: str, reason: str, message: str, now: float) -> Object:
+def condition(type_: str, state: str, reason: str, message: str, now: float) -> v1.Condition:
     stamp = meta.format_time(now)
     return {
         "type": type_,
@@ -40,7 +40,7 @@ def condition(type_: str, state: str, reason: str, message: str, now: float) -> 
     }
 
 
-def put(status: Object, new_condition: Object) -> None:
+def put(status: v1.DeploymentStatus, new_condition: v1.Condition) -> None:
     """Set the condition, unless the existing one has the same status and reason."""
     old = meta.get_condition({"status": status}, new_condition["type"])
     if (
@@ -55,7 +55,7 @@ def put(status: Object, new_condition: Object) -> None:
     status.setdefault("conditions", []).append(new_condition)
 
 
-def drop(status: Object, type_: str) -> None:
+def drop(status: v1.DeploymentStatus, type_: str) -> None:
     """Remove the condition of this type from the status."""
     remaining = [c for c in status.get("conditions") or () if c.get("type") != type_]
     if remaining:
@@ -64,7 +64,7 @@ def drop(status: Object, type_: str) -> None:
         status.pop("conditions", None)
 
 
-def is_complete(deployment: v1.Deployment, status: ReadOnlyObject) -> bool:
+def is_complete(deployment: v1.Deployment, status: v1.DeploymentStatus) -> bool:
     """Return whether the rollout has finished: all replicas are updated and available, and no old ones remain."""
     wanted = replicas_of(deployment)
     return (
@@ -73,11 +73,13 @@ def is_complete(deployment: v1.Deployment, status: ReadOnlyObject) -> bool:
     )
 
 
-def _has_progressed(old: ReadOnlyObject, new: Object) -> bool:
-    def count(status: ReadOnlyObject, field: str) -> int:
+def _has_progressed(old: v1.DeploymentStatus, new: v1.DeploymentStatus) -> bool:
+    def count(
+        status: v1.DeploymentStatus, field: Literal["replicas", "updatedReplicas", "readyReplicas", "availableReplicas"]
+    ) -> int:
         return status.get(field) or 0
 
-    def outdated(status: ReadOnlyObject) -> int:
+    def outdated(status: v1.DeploymentStatus) -> int:
         return count(status, "replicas") - count(status, "updatedReplicas")
 
     return (
@@ -88,18 +90,19 @@ def _has_progressed(old: ReadOnlyObject, new: Object) -> bool:
     )
 
 
-def _deadline(deployment: v1.Deployment, current: Object) -> float:
-    return meta.parse_time(current["lastUpdateTime"]) + deployment["spec"]["progressDeadlineSeconds"]
+def _deadline(deployment: v1.Deployment, current: v1.Condition) -> float:
+    updated = current.get("lastUpdateTime")
+    return (meta.parse_time(updated) if updated else 0.0) + deployment["spec"]["progressDeadlineSeconds"]
 
 
-def _has_timed_out(deployment: v1.Deployment, status: Object, now: float) -> bool:
+def _has_timed_out(deployment: v1.Deployment, status: v1.DeploymentStatus, now: float) -> bool:
     current = progressing(status)
     if current is None or current.get("reason") == AVAILABLE:
         return False
     return current.get("reason") == TIMED_OUT or _deadline(deployment, current) < now
 
 
-def check_paused(deployment: v1.Deployment, status: Object, now: float) -> None:
+def check_paused(deployment: v1.Deployment, status: v1.DeploymentStatus, now: float) -> None:
     """Set the Progressing condition to paused or resumed, so that a pause does not count against the deadline."""
     if not has_deadline(deployment):
         return
@@ -115,15 +118,19 @@ def check_paused(deployment: v1.Deployment, status: Object, now: float) -> None:
 
 
 def counts(
-    deployment: v1.Deployment, status: Object, new: Object | None, replica_sets: Sequence[Object], now: float
-) -> Object:
+    deployment: v1.Deployment,
+    status: v1.DeploymentStatus,
+    new: v1.ReplicaSet | None,
+    replica_sets: Sequence[v1.ReplicaSet],
+    now: float,
+) -> v1.DeploymentStatus:
     """Return a new Deployment status, with replica counts and the Available condition computed from the ReplicaSets.
 
     ``replica_sets`` is all of its ReplicaSets, and ``new`` the one with the current template, if any. Other conditions
     and the collision count are copied from ``status``.
     """
     available = counted(replica_sets, "availableReplicas")
-    numbers = {
+    numbers: v1.DeploymentStatus = {
         "observedGeneration": deployment["metadata"]["generation"],
         "replicas": counted(replica_sets, "replicas"),
         "updatedReplicas": counted([new], "replicas"),
@@ -131,7 +138,7 @@ def counts(
         "availableReplicas": available,
         "unavailableReplicas": max(0, total(replica_sets) - available),
     }
-    new_status: Object = {k: v for k, v in numbers.items() if v}
+    new_status = meta.omit_empty(numbers)
     terminating = _terminating(replica_sets)
     if terminating is not None:
         new_status["terminatingReplicas"] = terminating
@@ -150,7 +157,7 @@ def counts(
     return new_status
 
 
-def _terminating(replica_sets: Sequence[Object]) -> int | None:
+def _terminating(replica_sets: Sequence[v1.ReplicaSet]) -> int | None:
     """Sum ``terminatingReplicas``; return None (unknown) if a ReplicaSet was synced by a controller that does not
     report it.
     """
@@ -161,7 +168,11 @@ def _terminating(replica_sets: Sequence[Object]) -> int | None:
 
 
 def sync_progressing_condition(
-    deployment: v1.Deployment, old: ReadOnlyObject, new_status: Object, new: Object | None, now: float
+    deployment: v1.Deployment,
+    old: v1.DeploymentStatus,
+    new_status: v1.DeploymentStatus,
+    new: v1.ReplicaSet | None,
+    now: float,
 ) -> None:
     """Set the Progressing condition in the new status ``new_status`` to complete, progressing or timed out.
 
@@ -189,7 +200,9 @@ def sync_progressing_condition(
         put(new_status, condition("Progressing", "False", TIMED_OUT, f"{subject} has timed out progressing.", now))
 
 
-def copy_failure(new_status: Object, new: Object | None, replica_sets: Sequence[Object]) -> None:
+def copy_failure(
+    new_status: v1.DeploymentStatus, new: v1.ReplicaSet | None, replica_sets: Sequence[v1.ReplicaSet]
+) -> None:
     """Set the ReplicaFailure condition in the Deployment's ``new_status`` from the ``new`` ReplicaSet, or else from
     any of ``replica_sets``. Remove the condition if no ReplicaSet has it.
     """
@@ -202,7 +215,7 @@ def copy_failure(new_status: Object, new: Object | None, replica_sets: Sequence[
     drop(new_status, "ReplicaFailure")
 
 
-def recheck_after(deployment: v1.Deployment, status: Object, now: float) -> float | None:
+def recheck_after(deployment: v1.Deployment, status: v1.DeploymentStatus, now: float) -> float | None:
     """Return the seconds until the progress deadline passes, or None if no deadline is running."""
     current = progressing(status)
     if not has_deadline(deployment) or current is None:

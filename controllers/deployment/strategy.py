@@ -1,11 +1,13 @@
 """Rollout arithmetic: ``maxSurge``, ``maxUnavailable`` and proportional scaling."""
 
 from collections.abc import Iterable
+from typing import Literal
 
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment import revision
 from minik8s.controllers.intorstr import scaled
+
+_Count = Literal["replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"]
 
 
 def replicas_of(obj: v1.Deployment | v1.ReplicaSet) -> int:
@@ -14,11 +16,11 @@ def replicas_of(obj: v1.Deployment | v1.ReplicaSet) -> int:
     return 1 if replicas is None else replicas
 
 
-def total(replica_sets: Iterable[Object]) -> int:
+def total(replica_sets: Iterable[v1.ReplicaSet]) -> int:
     return sum(replicas_of(rs) for rs in replica_sets)
 
 
-def counted(replica_sets: Iterable[Object | None], field: str) -> int:
+def counted(replica_sets: Iterable[v1.ReplicaSet | None], field: _Count) -> int:
     """Sum one status field over the ReplicaSets."""
     return sum((rs.get("status") or {}).get(field) or 0 for rs in replica_sets if rs is not None)
 
@@ -47,7 +49,7 @@ def max_unavailable(deployment: v1.Deployment) -> int:
     return min(_fenceposts(deployment)[1], wanted)
 
 
-def new_size(deployment: v1.Deployment, new: Object, replica_sets: Iterable[Object]) -> int:
+def new_size(deployment: v1.Deployment, new: v1.ReplicaSet, replica_sets: Iterable[v1.ReplicaSet]) -> int:
     """Return the size to which the ``new`` ReplicaSet, one of ``replica_sets``, may be scaled up now."""
     wanted = replicas_of(deployment)
     size = replicas_of(new)
@@ -57,7 +59,7 @@ def new_size(deployment: v1.Deployment, new: Object, replica_sets: Iterable[Obje
     return size if room <= 0 else size + min(room, wanted - size)
 
 
-def proportional_sizes(deployment: v1.Deployment, active: list[Object]) -> dict[str, int]:
+def proportional_sizes(deployment: v1.Deployment, active: list[v1.ReplicaSet]) -> dict[str, int]:
     """Return the new replica count of each ``active`` ReplicaSet, by name, when a Deployment is scaled during a
     rollout.
 
@@ -83,7 +85,7 @@ def proportional_sizes(deployment: v1.Deployment, active: list[Object]) -> dict[
     return sizes
 
 
-def _created(obj: Object) -> tuple[str, str]:
+def _created(obj: v1.ReplicaSet) -> tuple[str, str]:
     return obj["metadata"].get("creationTimestamp") or "", obj["metadata"]["name"]
 
 

@@ -50,14 +50,14 @@ def _without_hash(template: ReadOnlyObject) -> Object:
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 
-def equal(a: Object, b: ReadOnlyObject) -> bool:
+def equal(a: ReadOnlyObject, b: ReadOnlyObject) -> bool:
     """Return whether two pod templates are equal, ignoring the ``pod-template-hash`` label."""
     a = _without_hash(a)
     b = _without_hash(b)
     return a == b or _significant(a) == _significant(b)
 
 
-def replica_set(deployment: v1.Deployment) -> Object:
+def replica_set(deployment: v1.Deployment) -> v1.ReplicaSet:
     """Build the ReplicaSet for the Deployment's current template; the caller sets its replica count."""
     spec = deployment["spec"]
     template = spec["template"]
@@ -65,7 +65,7 @@ def replica_set(deployment: v1.Deployment) -> Object:
     labels = {**((template.get("metadata") or {}).get("labels") or {}), HASH_LABEL: suffix}
     selector = spec["selector"].copy()
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), HASH_LABEL: suffix}
-    body: Object = {
+    body: v1.ReplicaSetSpec = {
         "replicas": 0,
         "selector": selector,
         "template": {**template, "metadata": {**(template.get("metadata") or {}), "labels": labels}},

@@ -6,7 +6,7 @@ import logging
 import math
 from collections import OrderedDict
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.backoff import Backoff
@@ -161,7 +161,7 @@ class GarbageCollector(BaseController):
         if entry is None:
             return
 
-        def is_absent(reference: Object) -> bool | None:
+        def is_absent(reference: v1.OwnerReference) -> bool | None:
             return self._is_absent(_owner_key(entry, reference))
 
         verdict = decide(entry, self.graph, is_absent)
@@ -199,7 +199,7 @@ class GarbageCollector(BaseController):
         else:
             self.queue.add_after(entry.uid, expires_at - asyncio.get_running_loop().time())
 
-    async def _verify(self, entry: Entry, reference: Object) -> None:
+    async def _verify(self, entry: Entry, reference: v1.OwnerReference) -> None:
         """Look up the owner on the API server by name *and* uid, and cache the result."""
         owner = _owner_key(entry, reference)
         resource = self._by_kind.get((reference["apiVersion"], reference["kind"]))
@@ -232,7 +232,7 @@ class GarbageCollector(BaseController):
         if len(self._absent) > _ABSENT_LIMIT:
             self._absent.popitem(last=False)
 
-    def _report_invalid_namespace(self, entry: Entry, reference: Object) -> None:
+    def _report_invalid_namespace(self, entry: Entry, reference: v1.OwnerReference) -> None:
         metadata = {"name": entry.name, "namespace": entry.namespace, "uid": entry.uid}
         dependent = {"apiVersion": entry.resource.api_version, "kind": entry.resource.kind, "metadata": metadata}
         owner = (
@@ -299,7 +299,7 @@ class GarbageCollector(BaseController):
             if not error.not_found:
                 raise
 
-    async def _write_owners(self, entry: Entry, owners: list[Object]) -> None:
+    async def _write_owners(self, entry: Entry, owners: list[v1.OwnerReference]) -> None:
         await self._patch(entry, {"ownerReferences": owners or None})
 
     async def _remove_finalizer(self, entry: Entry, finalizer: str) -> None:
@@ -316,5 +316,5 @@ def _is_monitored(resource: ApiResource) -> bool:
     return (resource.group, resource.plural) not in _IGNORED and resource.verbs >= {"delete", "list", "watch"}
 
 
-def _owner_key(entry: Entry, reference: Object) -> OwnerKey:
+def _owner_key(entry: Entry, reference: v1.OwnerReference) -> OwnerKey:
     return reference["uid"], reference["apiVersion"], reference["kind"], reference["name"], entry.namespace

@@ -7,8 +7,7 @@ The ``Graph`` has an ``Entry`` for each object, with its ownerReferences (``owne
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.controllers.garbagecollector.graph import Entry, Graph
 
 KEEP = "keep"
@@ -34,11 +33,11 @@ class Decision:
     action: str
     policy: str = ""
     unblock: bool = False
-    owners: list[Object] = field(default_factory=list)
+    owners: list[v1.OwnerReference] = field(default_factory=list)
     others: list[Entry] = field(default_factory=list)
 
 
-def decide(entry: Entry, graph: Graph, is_absent: Callable[[Object], bool | None]) -> Decision:
+def decide(entry: Entry, graph: Graph, is_absent: Callable[[v1.OwnerReference], bool | None]) -> Decision:
     """Return the garbage collector's action for the object ``entry``.
 
     ``is_absent`` is called with each ownerReference whose owner is not in the graph. It returns True if the API
@@ -53,9 +52,9 @@ def decide(entry: Entry, graph: Graph, is_absent: Callable[[Object], bool | None
     unknown = [r for r in entry.owners if graph.owner(entry, r) is None and is_absent(r) is None]
     if unknown:
         return Decision(VERIFY, owners=unknown)
-    solid: list[Object] = []
-    waiting: list[Object] = []
-    dangling: list[Object] = []
+    solid: list[v1.OwnerReference] = []
+    waiting: list[v1.OwnerReference] = []
+    dangling: list[v1.OwnerReference] = []
     for reference in entry.owners:
         owner = graph.owner(entry, reference)
         if owner is None and is_absent(reference):

@@ -5,7 +5,7 @@ It does no I/O. Each update returns the uids of the objects that the collector m
 
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.discovery import ApiResource
 
@@ -19,7 +19,7 @@ class Entry:
     name: str
     uid: str
     version: str
-    owners: list[Object] = field(default_factory=list)
+    owners: list[v1.OwnerReference] = field(default_factory=list)
     finalizers: tuple[str, ...] = ()
     deleting: bool = False
 
@@ -61,7 +61,7 @@ class Graph:
     def get(self, uid: str) -> Entry | None:
         return self._entries.get(uid)
 
-    def owner(self, entry: Entry, reference: Object) -> Entry | None:
+    def owner(self, entry: Entry, reference: v1.OwnerReference) -> Entry | None:
         """Return the owner that ``reference`` names, if it is in the graph and may own ``entry``."""
         owner = self._entries.get(reference["uid"])
         return owner if owner is not None and owner.may_own(entry.namespace) else None
@@ -117,7 +117,9 @@ class Graph:
         affected.discard(uid)
         return affected
 
-    def _update_edges(self, uid: str, old_references: list[Object], new_references: list[Object]) -> set[str]:
+    def _update_edges(
+        self, uid: str, old_references: list[v1.OwnerReference], new_references: list[v1.OwnerReference]
+    ) -> set[str]:
         """Replace the object's edges to its owners, and return the uids to reprocess."""
         affected = set()
         new_owners = {reference["uid"] for reference in new_references}

@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
-from minik8s.apimachinery import meta, quantity
+from minik8s.apimachinery import meta, quantity, v1
 from minik8s.apimachinery.meta import Object
 
 
@@ -69,7 +69,7 @@ class Groups(NamedTuple):
 
 
 def group(
-    pods: Iterable[Object], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
+    pods: Iterable[v1.Pod], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
 ) -> Groups:
     """Group the pods by whether their metrics can be used."""
     ready = 0
@@ -92,14 +92,14 @@ def group(
     return Groups(ready, unready, missing, ignored)
 
 
-def _is_starting(pod: Object, sample: PodMetric, settings: Settings, now: float) -> bool:
+def _is_starting(pod: v1.Pod, sample: PodMetric, settings: Settings, now: float) -> bool:
     """Return whether the pod's CPU sample must be ignored, because the pod is still starting."""
     condition = meta.get_condition(pod, "Ready")
     start_time = (pod.get("status") or {}).get("startTime")
-    if condition is None or not start_time or not condition.get("lastTransitionTime"):
+    if condition is None or not start_time or not (transition := condition.get("lastTransitionTime")):
         return True
     is_ready = condition["status"] != "False"
-    changed = meta.parse_time(condition["lastTransitionTime"])
+    changed = meta.parse_time(transition)
     if meta.parse_time(start_time) + settings.initialization > now:
         return not is_ready or sample.timestamp < changed + sample.window
     return not is_ready and meta.parse_time(start_time) + settings.readiness_delay > changed
@@ -107,7 +107,7 @@ def _is_starting(pod: Object, sample: PodMetric, settings: Settings, now: float)
 
 def _calculate_replicas(
     current: int,
-    pods: list[Object],
+    pods: list[v1.Pod],
     measured: Mapping[str, PodMetric],
     resource: str,
     settings: Settings,
@@ -163,7 +163,7 @@ class ReplicaCalculation(NamedTuple):
 def by_utilization(
     current: int,
     target: int,
-    pods: list[Object],
+    pods: list[v1.Pod],
     measured: Mapping[str, PodMetric],
     resource: str,
     container: str,
@@ -202,7 +202,7 @@ def by_utilization(
 def by_average(
     current: int,
     target: int,
-    pods: list[Object],
+    pods: list[v1.Pod],
     measured: Mapping[str, PodMetric],
     resource: str,
     settings: Settings,
@@ -220,7 +220,7 @@ def by_average(
 
 
 def _counted(
-    pods: list[Object], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
+    pods: list[v1.Pod], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
 ) -> dict[str, int]:
     """Return the metric values of the pods that are neither ignored nor unready."""
     groups = group(pods, measured, resource, settings, now)
@@ -228,7 +228,7 @@ def _counted(
     return {name: sample.value for name, sample in measured.items() if name not in excluded}
 
 
-def by_value(current: int, total: int, target: int, pods: list[Object], settings: Settings) -> int:
+def by_value(current: int, total: int, target: int, pods: list[v1.Pod], settings: Settings) -> int:
     """Compute replicas for an object or external metric with a Value target: the usage ratio times the ready pods."""
     ratio = total / target
     if not current:
@@ -250,7 +250,7 @@ def by_share(replicas: int, total: int, target: int, settings: Settings) -> Repl
     return ReplicaCalculation(math.ceil(total / target), math.ceil(total / replicas) if replicas else total)
 
 
-def requested(pod: Object, resource: str, container: str = "") -> int:
+def requested(pod: v1.Pod, resource: str, container: str = "") -> int:
     """Return the resource request, in milli-units, of all regular and sidecar containers, or of the named one."""
     spec = pod["spec"]
     total = 0

@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Callable
 
-from minik8s.apimachinery import meta, selectors
+from minik8s.apimachinery import meta, selectors, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector
 from minik8s.controllers.horizontalpodautoscaler import behavior
@@ -13,7 +13,7 @@ from minik8s.controllers.horizontalpodautoscaler.metrics_client import MetricsCl
 from minik8s.controllers.horizontalpodautoscaler.proposals import MetricError, Proposal, Proposals, ScaleTarget
 from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, ScaleClient
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ApiError, TransportError, labelindex
+from minik8s.kubeclient import ApiError, Informer, TransportError, labelindex
 from minik8s.kubeclient.discovery import ApiResource
 from minik8s.kubeclient.informer import key_of
 
@@ -63,7 +63,7 @@ class HorizontalController(BaseController):
         super().__init__(context)
         options = context.options
         self.autoscalers = self.watch("autoscaling/v2", "horizontalpodautoscalers")
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         labelindex.index_labels(self.pods)
         self.api = self.client.resource("autoscaling/v2", "horizontalpodautoscalers")
         self.events = context.recorder("horizontal-pod-autoscaler")
@@ -266,7 +266,7 @@ class HorizontalController(BaseController):
         builder.condition("ScalingActive", False, reason, message)
         builder.event("Warning", "FailedComputeMetricsReplicas", message)
 
-    def _autoscalers_selecting(self, key: str, pods: list[Object]) -> list[str]:
+    def _autoscalers_selecting(self, key: str, pods: list[v1.Pod]) -> list[str]:
         """Return the keys of all autoscalers, including this one, that select any of these pods."""
         namespace, _ = meta.split_key(key)
         keys = [key]

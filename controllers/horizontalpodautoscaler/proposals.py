@@ -5,7 +5,7 @@ Failures are reported with upstream's reasons and messages.
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from minik8s.apimachinery import quantity
+from minik8s.apimachinery import quantity, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.horizontalpodautoscaler import calculator
 from minik8s.controllers.horizontalpodautoscaler.calculator import MetricsUnavailable, Settings
@@ -31,7 +31,7 @@ class ScaleTarget(NamedTuple):
     replicas: int
     existing: int
     selector: str
-    pods: list[Object]
+    pods: list[v1.Pod]
     settings: Settings
 
 

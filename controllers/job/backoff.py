@@ -7,7 +7,6 @@ its own delay and limit; its failure count travels from a pod to its replacement
 from collections.abc import Iterable
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import backoff
 from minik8s.controllers.job import failure
 from minik8s.controllers.job.pod import finished_at, has_failed, has_succeeded, is_tracked, number_annotation
@@ -24,7 +23,7 @@ class BackoffRecord:
         self._last_success = 0.0
         self._failures: dict[str, float] = {}
 
-    def observe(self, job: v1.Job, job_pods: Iterable[Object], now: float) -> None:
+    def observe(self, job: v1.Job, job_pods: Iterable[v1.Pod], now: float) -> None:
         """Record the failed pods, and forget failures that precede the latest success."""
         for pod in job_pods:
             if has_succeeded(pod):
@@ -57,19 +56,19 @@ def earlier_failures(pod: v1.Pod) -> int:
     return _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES)
 
 
-def fails_index(job: v1.Job, failed: Object) -> bool:
+def fails_index(job: v1.Job, failed: v1.Pod) -> bool:
     """Return whether this failed pod makes its completion index fail for good."""
     action, _ = failure.match_pod_failure_policy(job, failed)
     exhausted = _count(failed, FAILURES) >= job["spec"]["backoffLimitPerIndex"]
     return action == failure.FAIL_INDEX or (exhausted and action != failure.IGNORE)
 
 
-def remaining_for_index(failed: Object, now: float) -> float:
+def remaining_for_index(failed: v1.Pod, now: float) -> float:
     """Return the seconds until this failed pod may be replaced; zero or less means now."""
     return (finished_at(failed) or 0.0) + _BACKOFF.delay(earlier_failures(failed)) - now
 
 
-def annotations_after(job: v1.Job, failed: Object | None) -> dict[str, str]:
+def annotations_after(job: v1.Job, failed: v1.Pod | None) -> dict[str, str]:
     """Return the failure-count annotations for the pod that replaces ``failed``, or for an index's first pod."""
     if failed is None:
         return {FAILURES: "0"}

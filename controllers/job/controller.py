@@ -2,8 +2,8 @@
 
 import orjson
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.controllers.controller_ref import ControllerRefManager
 from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.expectations import ControllerExpectations
@@ -13,7 +13,7 @@ from minik8s.controllers.job.pod import FINALIZER, is_tracked, make
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.podcontrol import PodControl, slow_start
 from minik8s.controllers.throttle import SyncThrottle
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
@@ -28,7 +28,7 @@ class JobController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.pods = self.watch_pods()
-        self.jobs = self.watch("batch/v1", "jobs")
+        self.jobs: Informer[v1.Job] = self.watch("batch/v1", "jobs")
         self.namespaces = self.watch("v1", "namespaces")
         self.namespaces.on(update=self._namespace_updated)
         self.expectations = ControllerExpectations()
@@ -41,8 +41,8 @@ class JobController(BaseController):
         self._failures: dict[str, BackoffRecord] = {}  # by the Job's uid
         self.events = context.recorder("job-controller")
         self.control = PodControl(self.client, self.events)
-        self.api = self.client.resource("batch/v1", "jobs")
-        self.pods_api = self.client.resource("v1", "pods")
+        self.api: ResourceClient[v1.Job] = self.client.resource("batch/v1", "jobs")
+        self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.jobs.on(
             lambda job: self.queue.add(key_of(job)),
             self._job_updated,
@@ -54,12 +54,12 @@ class JobController(BaseController):
 
     # --- event handlers
 
-    def _job_updated(self, old: Object, new: Object) -> None:
+    def _job_updated(self, old: v1.Job, new: v1.Job) -> None:
         if meta.uid(old) != meta.uid(new):  # deleted and created again while the watch was broken
             self._job_deleted(old)
         self.queue.add(key_of(new))
 
-    def _job_deleted(self, job: Object) -> None:
+    def _job_deleted(self, job: v1.Job) -> None:
         key = key_of(job)
         self.expectations.forget(key)
         self.throttle.forget(key)
@@ -80,7 +80,7 @@ class JobController(BaseController):
         job = self.jobs.get(key)
         self.throttle.add(key, self.pods.count_owned_by(job) if job else 0)
 
-    def _pod_changed(self, pod: Object) -> None:
+    def _pod_changed(self, pod: v1.Pod) -> None:
         """Enqueue a tracked pod that has no Job, since no Job sync would remove its finalizer."""
         if is_tracked(pod) and not self.dependents.owner_of(pod):
             self.queue.add(f"orphan/{key_of(pod)}")
@@ -107,7 +107,7 @@ class JobController(BaseController):
             self.queue.add_after(key, plan.recheck_after)
         await self._apply(key, job, plan)
 
-    async def _plan(self, job: Object, owned: list[Object]) -> Plan:
+    async def _plan(self, job: v1.Job, owned: list[v1.Pod]) -> Plan:
         """Plan the sync, and add the finalizer removals that keep a deletion from hanging."""
         if end_of(job) is not None:
             self._failures.pop(meta.uid(job), None)
@@ -125,13 +125,13 @@ class JobController(BaseController):
             plan.release = list(by_uid.values())
         return plan
 
-    async def _claim(self, job: Object, owned: list[Object]) -> list[Object]:
+    async def _claim(self, job: v1.Job, owned: list[v1.Pod]) -> list[v1.Pod]:
         manager = ControllerRefManager(job, self.api, self.pods_api, [FINALIZER])
         return await manager.claim_objects(
             selector_of(job), owned, [p.object for p in self.pods.orphans(meta.namespace(job))]
         )
 
-    async def _apply(self, key: str, job: Object, plan: Plan) -> None:
+    async def _apply(self, key: str, job: v1.Job, plan: Plan) -> None:
         """Make the plan's writes in order: create pods, write the status, remove finalizers, delete pods."""
         error = await self._create(key, job, plan) if plan.create else None
         if _differs(job.get("status") or {}, plan.status):
@@ -153,7 +153,7 @@ class JobController(BaseController):
         if error is not None:
             raise error
 
-    async def _create(self, key: str, job: Object, plan: Plan) -> Exception | None:
+    async def _create(self, key: str, job: v1.Job, plan: Plan) -> Exception | None:
         """Create the planned pods and return the first error. Failed creations are subtracted from the plan's
         ``status.active``.
         """
@@ -170,7 +170,7 @@ class JobController(BaseController):
             plan.status["active"] -= refused
         return None if getattr(error, "namespace_terminating", False) else error
 
-    async def _remove_finalizer(self, pod: Object, *, if_unchanged: bool = False) -> Object | None:
+    async def _remove_finalizer(self, pod: v1.Pod, *, if_unchanged: bool = False) -> v1.Pod | None:
         """Return the patched pod, or None if it is gone or has no tracking finalizer."""
         if not is_tracked(pod):
             return None
@@ -205,12 +205,12 @@ class JobController(BaseController):
         await self._remove_finalizer(pod, if_unchanged=True)
 
 
-def _version(obj: Object) -> int:
+def _version(obj: ReadOnlyObject) -> int:
     return int(obj["metadata"]["resourceVersion"])
 
 
-def _differs(old_status: Object, new_status: Object) -> bool:
-    def significant(status: Object) -> Object:
+def _differs(old_status: v1.JobStatus, new_status: v1.JobStatus) -> bool:
+    def significant(status: v1.JobStatus) -> Object:
         return {k: v for k, v in status.items() if v not in (None, 0, {}, [])}
 
     return significant(old_status) != significant(new_status)

@@ -8,8 +8,8 @@ will be. Completed and failed indexes are sets, so they need no such list.
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object, ReadOnlyObject
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers import pods
 from minik8s.controllers.job import backoff, failure, indexes
 from minik8s.controllers.job.pod import has_failed, has_succeeded, is_indexed, is_tracked, valid_index
@@ -35,15 +35,15 @@ class Count:
     succeeded: int
     failed: int
     completed: set[int] = field(default_factory=set)
-    listed: list[Object] = field(default_factory=list)
+    listed: list[v1.Pod] = field(default_factory=list)
     uncounted: dict[str, list[str]] = field(default_factory=dict)
     counted: dict[str, int] = field(default_factory=dict)
     fatal: str = ""
     failed_indexes: set[int] = field(default_factory=set)
-    held: dict[int, Object] = field(default_factory=dict)
+    held: dict[int, v1.Pod] = field(default_factory=dict)
 
 
-def count(job: ReadOnlyObject, job_pods: Iterable[Object], *, ending: bool, release_all: bool = False) -> Count:
+def count(job: v1.Job, job_pods: Iterable[v1.Pod], *, ending: bool, release_all: bool = False) -> Count:
     """Count the Job's finished pods.
 
     ``ending`` means that the Job is failing, so unfinished pods count as failed. With it or ``release_all``, no pod
@@ -77,7 +77,7 @@ def count(job: ReadOnlyObject, job_pods: Iterable[Object], *, ending: bool, rele
     return counts
 
 
-def _fail_job_message(job: ReadOnlyObject, job_pods: list[Object]) -> str:
+def _fail_job_message(job: v1.Job, job_pods: list[v1.Pod]) -> str:
     """Return the message for the first pod that matches a FailJob rule, or an empty string."""
     for pod in job_pods:
         action, message = failure.match_pod_failure_policy(job, pod)
@@ -86,7 +86,7 @@ def _fail_job_message(job: ReadOnlyObject, job_pods: list[Object]) -> str:
     return ""
 
 
-def _from_status(job: ReadOnlyObject, tracked: dict[str, Object]) -> Count:
+def _from_status(job: ReadOnlyObject, tracked: dict[str, v1.Pod]) -> Count:
     """Return the counts in the status, plus the uncounted pods that have lost their finalizer or are deleted."""
     status = job.get("status") or {}
     counts = Count(0, 0)
@@ -100,7 +100,7 @@ def _from_status(job: ReadOnlyObject, tracked: dict[str, Object]) -> Count:
     return counts
 
 
-def _finish_indexes(job: ReadOnlyObject, tracked: Iterable[Object], counts: Count) -> None:
+def _finish_indexes(job: v1.Job, tracked: Iterable[v1.Pod], counts: Count) -> None:
     """Add the indexes that the ``tracked`` pods have completed or failed for good to ``counts``."""
     for pod in tracked:
         index = valid_index(job, pod)
@@ -112,7 +112,7 @@ def _finish_indexes(job: ReadOnlyObject, tracked: Iterable[Object], counts: Coun
             counts.failed_indexes.add(index)
 
 
-def _awaiting_replacement(job: ReadOnlyObject, job_pods: list[Object], counts: Count) -> dict[int, Object]:
+def _awaiting_replacement(job: v1.Job, job_pods: list[v1.Pod], counts: Count) -> dict[int, v1.Pod]:
     """Return, by completion index, the latest failed pod of each unfinished index that has no active pod."""
     settled = (
         counts.completed | counts.failed_indexes | {valid_index(job, pod) for pod in job_pods if pods.is_active(pod)}
@@ -121,7 +121,7 @@ def _awaiting_replacement(job: ReadOnlyObject, job_pods: list[Object], counts: C
     return {index: pod for pod in failed if (index := valid_index(job, pod)) is not None and index not in settled}
 
 
-def _outcome(job: ReadOnlyObject, pod: Object, ending: bool) -> str | None:
+def _outcome(job: v1.Job, pod: v1.Pod, ending: bool) -> str | None:
     """Return the counter that the pod adds to (``succeeded`` or ``failed``), or None."""
     if is_indexed(job) and (has_succeeded(pod) or valid_index(job, pod) is None):
         return None

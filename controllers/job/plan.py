@@ -4,7 +4,6 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.job import backoff, indexes, success
 from minik8s.controllers.job.backoff import BackoffRecord
@@ -30,17 +29,17 @@ class Plan:
     - ``recheck_after``: seconds until the Job must be synced again, or None.
     """
 
-    status: Object = field(default_factory=dict)
-    release: list[Object] = field(default_factory=list)
-    delete: list[Object] = field(default_factory=list)
-    drop: list[Object] = field(default_factory=list)
+    status: v1.JobStatus = field(default_factory=v1.JobStatus)
+    release: list[v1.Pod] = field(default_factory=list)
+    delete: list[v1.Pod] = field(default_factory=list)
+    drop: list[v1.Pod] = field(default_factory=list)
     create: list[int | None] = field(default_factory=list)
     events: list[tuple[str, str, str]] = field(default_factory=list)
     recheck_after: float | None = None
     annotations: dict[int | None, dict[str, str]] = field(default_factory=dict)
 
 
-def end_of(job: v1.Job) -> Object | None:
+def end_of(job: v1.Job) -> v1.Condition | None:
     """Return the Job's Complete or Failed condition, or None if it has not finished."""
     for type_ in ("Complete", "Failed"):
         if meta.condition_is_true(job, type_):
@@ -48,10 +47,10 @@ def end_of(job: v1.Job) -> Object | None:
     return None
 
 
-def reconcile(job: v1.Job, job_pods: list[Object], now: float, failures: BackoffRecord | None = None) -> Plan:
+def reconcile(job: v1.Job, job_pods: list[v1.Pod], now: float, failures: BackoffRecord | None = None) -> Plan:
     """Plan one sync of a Job. ``failures`` carries the back-off state between syncs, and is updated in place."""
     if end_of(job) is not None:
-        return Plan(status=dict(job.get("status") or {}), release=[pod for pod in job_pods if is_tracked(pod)])
+        return Plan(status={**(job.get("status") or {})}, release=[pod for pod in job_pods if is_tracked(pod)])
     failures = failures or BackoffRecord()
     if not backoff.is_per_index(job):
         failures.observe(job, job_pods, now)
@@ -61,7 +60,7 @@ def reconcile(job: v1.Job, job_pods: list[Object], now: float, failures: Backoff
 class _JobSync:
     """The state of one sync of an unfinished Job, from which :meth:`run` builds the plan."""
 
-    def __init__(self, job: v1.Job, job_pods: list[Object], now: float, failures: BackoffRecord) -> None:
+    def __init__(self, job: v1.Job, job_pods: list[v1.Pod], now: float, failures: BackoffRecord) -> None:
         self.job = job
         self.spec = job["spec"]
         self.now = now
@@ -71,10 +70,8 @@ class _JobSync:
         self.active = [p for p in job_pods if pods.is_active(p)]
         self.terminating = [p for p in job_pods if meta.is_deleting(p) and not pods.is_terminal(p)]
         self.old_status = job.get("status") or {}
-        self.status: Object = {
-            k: v for k, v in self.old_status.items() if k in ("startTime", "completionTime") and v is not None
-        }
-        self.status["conditions"] = [dict(c) for c in self.old_status.get("conditions") or ()]
+        self.status = meta.omit_empty(meta.pick(self.old_status, "startTime", "completionTime"))
+        self.status["conditions"] = [c.copy() for c in self.old_status.get("conditions") or ()]
         self.suspended = bool(self.spec.get("suspend"))
 
     def run(self) -> Plan:
@@ -101,14 +98,14 @@ class _JobSync:
 
     # --- completion
 
-    def _decided_outcome(self) -> Object | None:
+    def _decided_outcome(self) -> v1.Condition | None:
         """Return the FailureTarget or SuccessCriteriaMet condition, if the Job's outcome is already decided."""
         for type_ in ("FailureTarget", "SuccessCriteriaMet"):
             if meta.condition_is_true(self.job, type_):
                 return meta.get_condition(self.job, type_)
         return None
 
-    def _outcome_condition(self, counts: Count) -> Object | None:
+    def _outcome_condition(self, counts: Count) -> v1.Condition | None:
         """Return a FailureTarget or SuccessCriteriaMet condition if the Job must end now, else None."""
         if counts.fatal:
             return _condition("FailureTarget", "PodFailurePolicy", counts.fatal)
@@ -159,7 +156,7 @@ class _JobSync:
             self._recheck(seconds_left)
         return seconds_left <= 0
 
-    def _finish(self, target: Object, counts: Count) -> None:
+    def _finish(self, target: v1.Condition, counts: Count) -> None:
         """Finish the Job: set the condition ``target`` (FailureTarget or SuccessCriteriaMet) and delete the active
         pods. Once all pods have stopped and been counted, also set Failed or Complete.
         """
@@ -173,7 +170,7 @@ class _JobSync:
         # No pod of a finished Job has the finalizer.
         if self.active or self.terminating or counts.listed:
             return
-        final = {**target, "type": "Complete" if succeeded else "Failed"}
+        final: v1.Condition = {**target, "type": "Complete" if succeeded else "Failed"}
         final.pop("lastTransitionTime", None)
         final["lastProbeTime"] = stamp
         meta.set_condition(self.status, final, stamp)
@@ -203,7 +200,11 @@ class _JobSync:
     def _set_suspended(self, state: str, change: str) -> None:
         stamp = meta.format_time(self.now)
         message = f"Job {change.lower()}"
-        condition = {**_condition("Suspended", f"Job{change}", message), "status": state, "lastProbeTime": stamp}
+        condition: v1.Condition = {
+            **_condition("Suspended", f"Job{change}", message),
+            "status": state,
+            "lastProbeTime": stamp,
+        }
         meta.set_condition(self.status, condition, stamp)
         self.plan.events.append(("Normal", change, message))
 
@@ -230,7 +231,7 @@ class _JobSync:
         else:
             self.plan.create = [None] * missing
 
-    def _surplus(self, wanted: int) -> list[Object]:
+    def _surplus(self, wanted: int) -> list[v1.Pod]:
         """Return the active pods to delete. These are the pods with an invalid or duplicate completion index, if there
         are any; otherwise the pods in excess of ``wanted``, chosen by :func:`_deletion_order`.
         """
@@ -269,15 +270,19 @@ class _JobSync:
         status = self.status
         deleted_uids = {meta.uid(p) for p in (*self.plan.delete, *self.plan.drop)}
         still_active = [p for p in self.active if meta.uid(p) not in deleted_uids]
-        numbers = {
+        numbers: v1.JobStatus = {
             "active": len(still_active) + len(self.plan.create),
             "succeeded": len(counts.completed) if is_indexed(self.job) else counts.counted["succeeded"],
             "failed": counts.counted["failed"],
         }
-        status.update({k: v for k, v in numbers.items() if v})
+        status.update(meta.omit_empty(numbers))
         status["ready"] = sum(pods.is_ready(p) for p in still_active)
         status["terminating"] = len(self.terminating) + len(self.plan.delete) + len(self.plan.drop)
-        status["uncountedTerminatedPods"] = {k: v for k, v in counts.uncounted.items() if v}
+        uncounted: v1.UncountedTerminatedPods = {
+            "succeeded": counts.uncounted["succeeded"],
+            "failed": counts.uncounted["failed"],
+        }
+        status["uncountedTerminatedPods"] = meta.omit_empty(uncounted)
         if is_indexed(self.job) and counts.completed:
             status["completedIndexes"] = indexes.render(counts.completed)
         if backoff.is_per_index(self.job):
@@ -287,11 +292,11 @@ class _JobSync:
         self.plan.status = status
 
 
-def _condition(type_: str, reason: str, message: str) -> Object:
+def _condition(type_: str, reason: str, message: str) -> v1.Condition:
     return {"type": type_, "status": "True", "reason": reason, "message": message}
 
 
-def _deletion_order(active: list[Object]) -> list[Object]:
+def _deletion_order(active: list[v1.Pod]) -> list[v1.Pod]:
     """Sort pods so that those that have done the least work come first. Upstream: ``controller.ActivePods``.
 
     Unlike a ReplicaSet, a Job compares times exactly, and ignores the pod-deletion-cost annotation.

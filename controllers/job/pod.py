@@ -1,7 +1,6 @@
 """Builds a Job's pods, and reads their index, outcome and finish time."""
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 
 FINALIZER = "batch.kubernetes.io/job-tracking"
@@ -65,14 +64,14 @@ def finished_at(pod: v1.Pod) -> float | None:
     if times and all(times):
         return meta.parse_time(max(times))
     ready = meta.get_condition(pod, "Ready")
-    if ready is not None and ready.get("status") == "False" and ready.get("lastTransitionTime"):
-        return meta.parse_time(ready["lastTransitionTime"])
+    if ready is not None and ready.get("status") == "False" and (since := ready.get("lastTransitionTime")):
+        return meta.parse_time(since)
     if meta.is_deleting(pod):
         return meta.parse_time(metadata["deletionTimestamp"]) - int(metadata.get("deletionGracePeriodSeconds") or 0)
     return meta.parse_time(metadata["creationTimestamp"]) if metadata.get("creationTimestamp") else None
 
 
-def make(job: v1.Job, index: int | None, annotations: dict[str, str] | None = None) -> Object:
+def make(job: v1.Job, index: int | None, annotations: dict[str, str] | None = None) -> v1.Pod:
     """Build a pod for the Job, with the tracking finalizer and, if indexed, its ``index`` and extra ``annotations``."""
     pod = pods.from_template(job["spec"]["template"], job)
     metadata = pod["metadata"]
@@ -84,8 +83,8 @@ def make(job: v1.Job, index: int | None, annotations: dict[str, str] | None = No
     metadata["generateName"] = meta.name(job)[: _LONGEST_PREFIX - len(suffix)] + suffix
     metadata["annotations"] = {**metadata.get("annotations", {}), **(annotations or {}), INDEX: str(index)}
     metadata["labels"] = {**metadata.get("labels", {}), INDEX: str(index)}
-    spec = {**pod["spec"], "hostname": f"{meta.name(job)}-{index}"}
-    source = {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{INDEX}']"}}
+    spec: v1.PodSpec = {**pod["spec"], "hostname": f"{meta.name(job)}-{index}"}
+    source: v1.EnvVarSource = {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{INDEX}']"}}
     for field in ("containers", "initContainers"):
         if spec.get(field):
             spec[field] = [_with_index(container, source) for container in spec[field]]
@@ -93,7 +92,7 @@ def make(job: v1.Job, index: int | None, annotations: dict[str, str] | None = No
     return pod
 
 
-def _with_index(container: Object, source: Object) -> Object:
+def _with_index(container: v1.Container, source: v1.EnvVarSource) -> v1.Container:
     env = container.get("env") or []
     if any(e["name"] == "JOB_COMPLETION_INDEX" for e in env):
         return container

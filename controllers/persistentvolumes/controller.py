@@ -1,6 +1,6 @@
 """The PersistentVolume controller: syncs volumes and claims one at a time, applying the steps from :mod:`.plan`."""
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.apimachinery import meta, v1, volumes
 from minik8s.apimachinery.classes import default_storage_class
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
@@ -24,7 +24,7 @@ from minik8s.controllers.persistentvolumes.plan import (
     volume_step,
 )
 from minik8s.controllers.volumeprotection import index_claims
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer
 from minik8s.kubeclient.informer import key_of
 
 #: Name the claim's provisioner; many provisioners still read the beta annotation.
@@ -52,7 +52,7 @@ class PersistentVolumeController(BaseController):
         super().__init__(context)
         claim_informer = self.watch("v1", "persistentvolumeclaims")
         volume_informer = self.watch("v1", "persistentvolumes")
-        self.pods = self.watch("v1", "pods")
+        self.pods: Informer[v1.Pod] = self.watch("v1", "pods")
         index_claims(self.pods)
         self.claims = MutationCache(claim_informer)
         self.volumes = MutationCache(volume_informer)

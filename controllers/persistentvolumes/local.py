@@ -13,12 +13,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from minik8s.apimachinery import hollow, meta, volumes
+from minik8s.apimachinery import hollow, meta, v1, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers._finalizers import remove_finalizer
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.persistentvolumes.controller import PROVISIONER_ANNOTATIONS
-from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubeclient import ApiError, Informer, TransportError
 from minik8s.kubeclient.informer import key_of
 
 PROVISIONER = "minik8s.io/local"
@@ -44,7 +44,7 @@ class LocalProvisioner(BaseController):
         self._options = context.options
         self.claims = self.watch("v1", "persistentvolumeclaims")
         self.volumes = self.watch("v1", "persistentvolumes")
-        self.nodes = self.watch("v1", "nodes")
+        self.nodes: Informer[v1.Node] = self.watch("v1", "nodes")
         self.claims_api = self.client.resource("v1", "persistentvolumeclaims")
         self.volumes_api = self.client.resource("v1", "persistentvolumes")
         self.classes_api = self.client.resource("storage.k8s.io/v1", "storageclasses")
@@ -100,7 +100,7 @@ class LocalProvisioner(BaseController):
             raise
         self.events.event(claim, "Normal", "ProvisioningSucceeded", f"Successfully provisioned volume {name}")
 
-    def _node_for(self, claim: Object) -> Object:
+    def _node_for(self, claim: Object) -> v1.Node:
         """Return the node selected for the claim. Raises ``CannotProvision`` if the claim uses unsupported features."""
         if (claim["spec"].get("volumeMode") or "Filesystem") != "Filesystem":
             raise CannotProvision("only volumeMode Filesystem is supported")
@@ -121,7 +121,7 @@ class LocalProvisioner(BaseController):
         annotations = {k: v for k, v in meta.annotations(claim).items() if k != volumes.SELECTED_NODE}
         await self.claims_api.update({**claim, "metadata": {**claim["metadata"], "annotations": annotations}})
 
-    async def _call_kubelet(self, node: Object, method: str, name: str) -> Any:
+    async def _call_kubelet(self, node: v1.Node, method: str, name: str) -> Any:
         """Call the kubelet's ``/local-volumes/NAME`` endpoint through the API server's node proxy."""
         if hollow.LABEL in meta.labels(node):
             return {"path": f"/var/lib/kubelet/local-volumes/{name}"}
@@ -169,7 +169,7 @@ class LocalProvisioner(BaseController):
         if meta.uid(live) == meta.uid(volume):
             await remove_finalizer(self.volumes_api, live, FINALIZER)
 
-    def _node_of(self, volume: Object) -> Object | None:
+    def _node_of(self, volume: Object) -> v1.Node | None:
         return next((node for node in self.nodes.list() if volumes.reachable_from(volume, meta.labels(node))), None)
 
 
@@ -203,7 +203,7 @@ def validate_volume_path(path: str, name: str) -> str:
     return path
 
 
-def volume_for(claim: Object, name: str, storage_class: Object, node: Object, path: str) -> Object:
+def volume_for(claim: Object, name: str, storage_class: Object, node: v1.Node, path: str) -> Object:
     """Build a ``local`` PersistentVolume for the claim, with node affinity to ``node``."""
     policy = storage_class.get("reclaimPolicy") or "Delete"
     host = meta.labels(node).get(_HOSTNAME) or meta.name(node)

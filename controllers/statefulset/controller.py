@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, OwnerReference
 from minik8s.controllers.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
 from minik8s.controllers.dependents import Dependents, selector_of
@@ -11,7 +11,7 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.podcontrol import CallError
 from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
-from minik8s.kubeclient import ApiError
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
 #: Ranks how long a claim lives with each kind of owner: a pod is deleted sooner than its StatefulSet.
@@ -26,11 +26,11 @@ class StatefulSetController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.pods = self.watch_pods()
-        self.sets = self.watch("apps/v1", "statefulsets")
+        self.sets: Informer[v1.StatefulSet] = self.watch("apps/v1", "statefulsets")
         self.claims = self.watch("v1", "persistentvolumeclaims")
         self.revisions = ControllerHistory(self.client, self.watch("apps/v1", "controllerrevisions"))
-        self.api = self.client.resource("apps/v1", "statefulsets")
-        self.pods_api = self.client.resource("v1", "pods")
+        self.api: ResourceClient[v1.StatefulSet] = self.client.resource("apps/v1", "statefulsets")
+        self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.claims_api = self.client.resource("v1", "persistentvolumeclaims")
         self.events = context.recorder("statefulset-controller")
         self.sets.on(
@@ -50,13 +50,13 @@ class StatefulSetController(BaseController):
             if meta.name(claim).rpartition("-")[0].endswith(f"-{meta.name(owner)}"):
                 self.queue.add(key_of(owner))
 
-    def _name_freed(self, pod: Object) -> None:
+    def _name_freed(self, pod: v1.Pod) -> None:
         """Enqueue the StatefulSet whose pod name a deleted pod occupied, even if the set did not own it."""
         key = key_of(pod).rpartition("-")[0]
         if self.sets.get(key) is not None:
             self.queue.add(key)
 
-    def _set_deleted(self, owner: Object) -> None:
+    def _set_deleted(self, owner: v1.StatefulSet) -> None:
         self.revisions.forget(meta.uid(owner))
 
     async def reconcile(self, key: str) -> None:
@@ -69,7 +69,10 @@ class StatefulSetController(BaseController):
             update = await self.revisions.update_revision(owner, history)
         except HashCollision:
             old_status = owner.get("status") or {}
-            new_status = {**old_status, "collisionCount": (old_status.get("collisionCount") or 0) + 1}
+            new_status: v1.StatefulSetStatus = {
+                **old_status,
+                "collisionCount": (old_status.get("collisionCount") or 0) + 1,
+            }
             await self.api.update_status({**owner, "status": new_status})
             return
         by_name = {meta.name(r): r for r in [*history, update]}
@@ -90,7 +93,7 @@ class StatefulSetController(BaseController):
         live = {current, meta.name(update)} | {meta.labels(p).get("controller-revision-hash", "") for p in set_pods}
         await self.revisions.truncate(owner, self.revisions.history(owner), live)
 
-    async def _claim(self, owner: Object) -> list[Object]:
+    async def _claim(self, owner: v1.StatefulSet) -> list[v1.Pod]:
         """Adopt and release pods, and return those that the set owns afterwards."""
         owned = [pod.object for pod in self.pods.owned_by(owner)]
         orphans = [pod.object for pod in self.pods.orphans(meta.namespace(owner))]
@@ -98,7 +101,7 @@ class StatefulSetController(BaseController):
         manager = ControllerRefManager(owner, self.api, self.pods_api)
         return await manager.claim_objects(selector_of(owner), owned, adoptable)
 
-    async def _apply(self, owner: Object, plan: Plan, revisions: dict[str, Object]) -> None:
+    async def _apply(self, owner: v1.StatefulSet, plan: Plan, revisions: dict[str, v1.ControllerRevision]) -> None:
         for ordinal, revision in plan.create:
             if await self._create_claims(owner, ordinal):
                 template = template_of(revisions[revision])
@@ -106,7 +109,7 @@ class StatefulSetController(BaseController):
         for pod in plan.delete:
             await self._delete_pod(owner, pod)
 
-    async def _create_claims(self, owner: Object, ordinal: int) -> bool:
+    async def _create_claims(self, owner: v1.StatefulSet, ordinal: int) -> bool:
         """Create the missing PersistentVolumeClaims for the pod with this ordinal, and return whether the pod may be
         created.
 
@@ -134,7 +137,7 @@ class StatefulSetController(BaseController):
                 self._record_event(owner, "create", f"Claim {name} Pod {pod}", None)
         return True
 
-    async def _create_pod(self, owner: Object, pod: Object) -> None:
+    async def _create_pod(self, owner: v1.StatefulSet, pod: v1.Pod) -> None:
         try:
             await self.pods_api.create(pod)
         except ApiError as error:
@@ -144,7 +147,7 @@ class StatefulSetController(BaseController):
             raise
         self._record_event(owner, "create", f"Pod {meta.name(pod)}", None)
 
-    async def _delete_pod(self, owner: Object, pod: Object) -> None:
+    async def _delete_pod(self, owner: v1.StatefulSet, pod: v1.Pod) -> None:
         try:
             await self.pods_api.delete(meta.name(pod), meta.namespace(pod), uid=meta.uid(pod))
         except CallError as error:
@@ -154,7 +157,7 @@ class StatefulSetController(BaseController):
             raise
         self._record_event(owner, "delete", f"Pod {meta.name(pod)}", None)
 
-    def _record_event(self, owner: Object, verb: str, subject: str, error: Exception | None) -> None:
+    def _record_event(self, owner: v1.StatefulSet, verb: str, subject: str, error: Exception | None) -> None:
         """Record an event with upstream's wording, such as ``create Pod web-0 in StatefulSet web successful``."""
         action = f"{verb} {subject} in StatefulSet {meta.name(owner)}"
         reason = verb.capitalize()
@@ -164,7 +167,7 @@ class StatefulSetController(BaseController):
         else:
             self.events.event(owner, "Warning", f"Failed{reason}", f"{action} failed error: {error}")
 
-    async def _sync_pod(self, owner: Object, pod: Object, held_from: int | None) -> None:
+    async def _sync_pod(self, owner: v1.StatefulSet, pod: v1.Pod, held_from: int | None) -> None:
         """Restore a pod's identifying labels and, if it is pending, its missing claims. Give its claims the owners that
         the retention policy asks for.
 
@@ -192,7 +195,7 @@ class StatefulSetController(BaseController):
         if changed:
             self._record_event(owner, "update", f"Pod {meta.name(pod)}", None)
 
-    async def _restore_labels(self, pod: Object, ordinal: int) -> bool:
+    async def _restore_labels(self, pod: v1.Pod, ordinal: int) -> bool:
         """Restore the pod's name and index labels. Return whether the pod was patched."""
         if meta.labels(pod).get(identity.NAME_LABEL) == meta.name(pod) or meta.is_deleting(pod):
             return False
@@ -201,7 +204,7 @@ class StatefulSetController(BaseController):
         await self.pods_api.patch(meta.name(pod), {"metadata": metadata}, meta.namespace(pod))
         return True
 
-    async def _sync_claim_owners(self, owner: Object, pod: Object, claim: Object, *, is_held: bool) -> bool:
+    async def _sync_claim_owners(self, owner: v1.StatefulSet, pod: v1.Pod, claim: Object, *, is_held: bool) -> bool:
         """Give the claim the ownerReferences that the retention policy asks for. Return whether it was updated."""
         deletes = retention.deletes(owner, "whenScaled") or retention.deletes(owner, "whenDeleted")
         if deletes and retention.has_foreign_controller(claim, owner, pod):
@@ -214,10 +217,10 @@ class StatefulSetController(BaseController):
         await self.claims_api.update({**claim, "metadata": {**claim["metadata"], "ownerReferences": references}})
         return True
 
-    async def _write_status(self, owner: Object, new_status: Object) -> None:
+    async def _write_status(self, owner: v1.StatefulSet, new_status: v1.StatefulSetStatus) -> None:
         old_status = owner.get("status") or {}
         if {k: v for k, v in old_status.items() if k != "conditions"} != new_status:
-            conditions = {"conditions": old_status["conditions"]} if old_status.get("conditions") else {}
+            conditions = meta.omit_empty(meta.pick(old_status, "conditions"))
             await self.api.update_status({**owner, "status": {**new_status, **conditions}})
 
 

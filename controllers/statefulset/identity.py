@@ -35,7 +35,7 @@ def claim_name(owner: v1.StatefulSet, claim: ReadOnlyObject, ordinal: int) -> st
     return f"{claim['metadata']['name']}-{meta.name(owner)}-{ordinal}"
 
 
-def make_pod(owner: v1.StatefulSet, template: Object, revision: str, ordinal: int) -> Object:
+def make_pod(owner: v1.StatefulSet, template: v1.PodTemplateSpec, revision: str, ordinal: int) -> v1.Pod:
     """Build the pod for an ordinal from the ``template`` of ``revision``. Claim templates replace volumes of the same
     name.
     """
@@ -47,17 +47,15 @@ def make_pod(owner: v1.StatefulSet, template: Object, revision: str, ordinal: in
         INDEX_LABEL: str(ordinal),
         POD_LABEL: revision,
     }
-    metadata: Object = {
+    metadata: v1.ObjectMeta = {
         "name": name,
         "generateName": f"{meta.name(owner)}-",
         "namespace": meta.namespace(owner),
         "labels": labels,
         "ownerReferences": [meta.controller_reference(owner)],
     }
-    for field in ("annotations", "finalizers"):
-        if template_metadata.get(field):
-            metadata[field] = template_metadata[field]
-    spec = {**template["spec"], "hostname": name}
+    metadata.update(meta.omit_empty(meta.pick(template_metadata, "annotations", "finalizers")))
+    spec: v1.PodSpec = {**template["spec"], "hostname": name}
     if owner["spec"].get("serviceName"):
         spec["subdomain"] = owner["spec"]["serviceName"]
     claims = {
@@ -65,7 +63,7 @@ def make_pod(owner: v1.StatefulSet, template: Object, revision: str, ordinal: in
     }
     if claims:
         other_volumes = [v for v in spec.get("volumes") or () if v["name"] not in claims]
-        claim_volumes = [
+        claim_volumes: list[v1.Volume] = [
             {"name": volume_name, "persistentVolumeClaim": {"claimName": claim}}
             for volume_name, claim in claims.items()
         ]

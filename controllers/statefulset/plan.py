@@ -7,7 +7,6 @@ everything at once, except for updates, which take ``maxUnavailable`` pods at a 
 from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.history import POD_LABEL
 from minik8s.controllers.intorstr import scaled
@@ -31,9 +30,9 @@ class Plan:
     """
 
     create: list[tuple[int, str]] = field(default_factory=list)
-    delete: list[Object] = field(default_factory=list)
-    condemned: list[Object] = field(default_factory=list)
-    status: Object = field(default_factory=dict)
+    delete: list[v1.Pod] = field(default_factory=list)
+    condemned: list[v1.Pod] = field(default_factory=list)
+    status: v1.StatefulSetStatus = field(default_factory=v1.StatefulSetStatus)
     recheck_after: float | None = None
     held_from: int | None = None
 
@@ -63,11 +62,13 @@ def _is_rolling(owner: v1.StatefulSet) -> bool:
     return (owner["spec"].get("updateStrategy") or {}).get("type", "RollingUpdate") == "RollingUpdate"
 
 
-def status(owner: v1.StatefulSet, set_pods: list[Object], current: str, update: str, now: float) -> Object:
+def status(
+    owner: v1.StatefulSet, set_pods: list[v1.Pod], current: str, update: str, now: float
+) -> v1.StatefulSetStatus:
     """Compute the StatefulSet's status from its pods. ``current`` and ``update`` are its revision names."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     live = [p for p in set_pods if not meta.is_deleting(p)]
-    counts = {
+    counts: v1.StatefulSetStatus = {
         "readyReplicas": sum(_is_running_and_ready(p) for p in set_pods),
         "currentReplicas": sum(_revision(p) == current for p in live),
         "updatedReplicas": sum(_revision(p) == update for p in live),
@@ -80,7 +81,7 @@ def status(owner: v1.StatefulSet, set_pods: list[Object], current: str, update: 
     return {
         "observedGeneration": owner["metadata"].get("generation", 0),
         "replicas": len(set_pods),
-        **{k: v for k, v in counts.items() if v},
+        **meta.omit_empty(counts),
         "availableReplicas": available,
         "currentRevision": current,
         "updateRevision": update,
@@ -89,7 +90,7 @@ def status(owner: v1.StatefulSet, set_pods: list[Object], current: str, update: 
     }
 
 
-def reconcile(owner: v1.StatefulSet, set_pods: list[Object], current: str, update: str, now: float) -> Plan:
+def reconcile(owner: v1.StatefulSet, set_pods: list[v1.Pod], current: str, update: str, now: float) -> Plan:
     """Plan one sync of a StatefulSet. ``current`` and ``update`` are the names of its revisions."""
     plan = Plan(status=status(owner, set_pods, current, update, now))
     if meta.is_deleting(owner):
@@ -102,7 +103,7 @@ class _StatefulSetSync:
     """The state of one sync, from which :meth:`run` fills the plan."""
 
     def __init__(
-        self, owner: v1.StatefulSet, set_pods: list[Object], current: str, update: str, now: float, plan: Plan
+        self, owner: v1.StatefulSet, set_pods: list[v1.Pod], current: str, update: str, now: float, plan: Plan
     ) -> None:
         self.owner = owner
         self.current = current
@@ -112,8 +113,8 @@ class _StatefulSetSync:
         self.min_ready = owner["spec"].get("minReadySeconds") or 0
         self.monotonic = not _is_parallel(owner)
         self.ordinals = ordinals(owner)
-        self.wanted: dict[int, Object] = {}
-        condemned: dict[int, Object] = {}
+        self.wanted: dict[int, v1.Pod] = {}
+        condemned: dict[int, v1.Pod] = {}
         for pod in set_pods:
             ordinal = ordinal_of(owner, pod)
             if ordinal is None:
