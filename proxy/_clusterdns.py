@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from minik8s.apimachinery import v1
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Connecting, Logging, outgoing_address
-from minik8s.kubeclient import Client, Config, ConfigError, InformerFactory
+from minik8s.kubeclient import Client, Config, ConfigError, Informer, InformerFactory
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.server import DnsServer
@@ -31,8 +32,8 @@ async def run(options: Options) -> None:
     """Serve DNS on the pod's address, and health checks and metrics on CoreDNS's metrics port, until cancelled."""
     async with Client(Config.load(options.kubeconfig or None), user_agent="cluster-dns") as client:
         factory = InformerFactory(client, transform=without_managed_fields)
-        services = factory.informer("v1", "services")
-        slices = factory.informer("discovery.k8s.io/v1", "endpointslices")
+        services: Informer[v1.Service] = factory.informer("v1", "services")
+        slices: Informer[v1.EndpointSlice] = factory.informer("discovery.k8s.io/v1", "endpointslices")
         zone = Zone(options.cluster_domain, options.cluster_dns, services, slices, host=options.host_address)
         forwarder = Forwarder(Path(options.resolv_conf), options.cluster_dns)
         # Nodes query it too, from their own addresses. The cluster's network admits nobody else.

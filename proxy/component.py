@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import orjson
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address, by_family
-from minik8s.apimachinery.meta import Object, now_rfc3339
+from minik8s.apimachinery.meta import now_rfc3339
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.linux import netns
@@ -92,7 +93,9 @@ async def _families(options: Options, factory: InformerFactory, node: str) -> li
     return [Family(tracker, await _make_proxier(options, factory, tracker, node)) for tracker in trackers]
 
 
-def _track_changes(services: Informer, slices: Informer, tracker: ChangeTracker, proxier: Proxier) -> asyncio.Event:
+def _track_changes(
+    services: Informer[v1.Service], slices: Informer[v1.EndpointSlice], tracker: ChangeTracker, proxier: Proxier
+) -> asyncio.Event:
     """Register informer handlers that record Services and EndpointSlices in the tracker, and trigger a sync.
 
     Return an event for the caller to set once the informers have synced. No sync is triggered before that, because
@@ -106,10 +109,10 @@ def _track_changes(services: Informer, slices: Informer, tracker: ChangeTracker,
             if ready.is_set():
                 proxier.trigger()
 
-    def on_service(obj: Object) -> None:
+    def on_service(obj: v1.Service) -> None:
         trigger(tracker.service_changed(obj), metrics.service_changed)
 
-    def on_slice(obj: Object) -> None:
+    def on_slice(obj: v1.EndpointSlice) -> None:
         ours = not any(label in (obj["metadata"].get("labels") or {}) for label in _IGNORED_LABELS)
         trigger(tracker.slice_changed(obj) if ours else tracker.slice_deleted(obj), metrics.endpoints_changed)
 
@@ -129,14 +132,14 @@ def _track_changes(services: Informer, slices: Informer, tracker: ChangeTracker,
 def _follow_node(factory: InformerFactory, node_name: str, syncer: BaseProxier[Any], settings: Settings) -> None:
     """Watch this node's Node object and pass its zone and InternalIP to the proxier."""
 
-    def changed(node: Object) -> None:
+    def changed(node: v1.Node) -> None:
         labels = node["metadata"].get("labels") or {}
         addresses = (node.get("status") or {}).get("addresses") or ()
         internal_ips = (address(a["address"], settings.family) for a in addresses if a["type"] == "InternalIP")
         ip = next(filter(None, internal_ips), "")
         syncer.set_settings(replace(settings, zone=labels.get(_ZONE_LABEL, ""), node_ip=str(ip)))
 
-    informer = factory.informer("v1", "nodes", field_selector=f"metadata.name={node_name}")
+    informer: Informer[v1.Node] = factory.informer("v1", "nodes", field_selector=f"metadata.name={node_name}")
     informer.on(changed, lambda old, new: changed(new))
 
 
@@ -204,7 +207,9 @@ async def _host_address(host: str) -> str:
         raise OSError(f"--host-address={host} is neither an IPv4 address nor a name of one: {error}") from None
 
 
-async def _start_dns(options: Options, services: Informer, slices: Informer) -> "DnsServer | None":
+async def _start_dns(
+    options: Options, services: Informer[v1.Service], slices: Informer[v1.EndpointSlice]
+) -> "DnsServer | None":
     """Start the node's DNS server, if ``--cluster-dns`` is set."""
     if not options.cluster_dns:
         return None
@@ -299,8 +304,10 @@ async def _run(options: Options) -> None:
     proxiers = [family.proxier for family in families]
     # Headless and foreign Services are watched only if the DNS server needs them.
     selector = "" if options.cluster_dns else ",".join(f"!{label}" for label in _IGNORED_LABELS)
-    services = factory.informer("v1", "services", label_selector=selector)
-    slices = factory.informer("discovery.k8s.io/v1", "endpointslices", label_selector=selector)
+    services: Informer[v1.Service] = factory.informer("v1", "services", label_selector=selector)
+    slices: Informer[v1.EndpointSlice] = factory.informer(
+        "discovery.k8s.io/v1", "endpointslices", label_selector=selector
+    )
     synced_events = [_track_changes(services, slices, family.tracker, family.proxier) for family in families]
     check_address = next(iter(_userspace_addresses(options)), "")
     checks = [

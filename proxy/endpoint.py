@@ -7,8 +7,8 @@ import socket
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address
-from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.net.hollowaddress import is_hollow_endpoint
 from minik8s.proxy.service import ServicePort
 
@@ -35,7 +35,7 @@ class Endpoint:
 PortKey = tuple[str, str]  # (port name, protocol)
 
 
-def slice_endpoints(endpoint_slice: Object, node_name: str, family: int = 4) -> dict[PortKey, list[Endpoint]]:
+def slice_endpoints(endpoint_slice: v1.EndpointSlice, node_name: str, family: int = 4) -> dict[PortKey, list[Endpoint]]:
     """Return an EndpointSlice's endpoints grouped by port; empty if the slice is of the other IP family.
 
     Pods of hollow nodes run no program and are left out, so a Service that has no others refuses connections.
@@ -56,7 +56,7 @@ def slice_endpoints(endpoint_slice: Object, node_name: str, family: int = 4) -> 
     return by_port
 
 
-def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
+def _endpoint(entry: v1.Endpoint, ip: str, port: int, node_name: str) -> Endpoint:
     conditions = entry.get("conditions") or {}
     # An unset ``ready`` counts as true; an unset ``serving`` follows ``ready``.
     ready = conditions.get("ready") is not False

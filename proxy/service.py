@@ -5,9 +5,10 @@ import logging
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Any
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address
-from minik8s.apimachinery.meta import Object
 
 log = logging.getLogger(__name__)
 
@@ -66,10 +67,10 @@ class ServicePort:
         return has_valid_names and all(isinstance(number, int) for number in numbers)
 
 
-def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
+def service_ports(service: v1.Service, family: int = 4) -> list[ServicePort]:
     """Return a Service's ports for one IP family (4 or 6); none if it is headless, ExternalName or another proxy's."""
     meta = service["metadata"]
-    spec = service.get("spec") or {}
+    spec = service["spec"]
     cluster_ip = spec.get("clusterIP") or ""
     if not _is_proxied(spec, meta.get("labels") or {}):
         return []
@@ -96,7 +97,7 @@ def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
     return [port for port in ports if port.is_valid]
 
 
-def _is_proxied(spec: Object, labels: Object) -> bool:
+def _is_proxied(spec: v1.ServiceSpec, labels: dict[str, str]) -> bool:
     has_virtual_ip = spec.get("clusterIP") not in (None, "", "None") and spec.get("type") != "ExternalName"
     return has_virtual_ip and PROXY_NAME_LABEL not in labels and HEADLESS_LABEL not in labels
 
@@ -105,7 +106,7 @@ def _of_family(texts: Iterable[str], family: int) -> tuple[str, ...]:
     return tuple(str(ip) for text in texts if (ip := address(text, family)))
 
 
-def _shared_fields(service: Object, family: int) -> Object:
+def _shared_fields(service: v1.Service, family: int) -> dict[str, Any]:
     """Return the fields of :class:`ServicePort` that all ports of a Service share, apart from the cluster IP."""
     spec = service["spec"]
     external_local = spec.get("type") in _WITH_NODE_PORTS and spec.get("externalTrafficPolicy") == "Local"
@@ -121,7 +122,7 @@ def _shared_fields(service: Object, family: int) -> Object:
     }
 
 
-def _load_balancer_ips(service: Object, family: int) -> tuple[str, ...]:
+def _load_balancer_ips(service: v1.Service, family: int) -> tuple[str, ...]:
     ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
     return tuple(str(ip) for i in ingress if i.get("ipMode", "VIP") == "VIP" and (ip := address(i.get("ip"), family)))
 
@@ -139,7 +140,7 @@ def _source_ranges(texts: Iterable[str], family: int) -> tuple[str, ...]:
     return tuple(ranges)
 
 
-def _affinity_seconds(spec: Object) -> int:
+def _affinity_seconds(spec: v1.ServiceSpec) -> int:
     if spec.get("sessionAffinity") != "ClientIP":
         return 0
     config = (spec.get("sessionAffinityConfig") or {}).get("clientIP") or {}

@@ -3,7 +3,7 @@
 Upstream: ``ServiceChangeTracker`` and ``EndpointsChangeTracker`` in ``pkg/proxy``.
 """
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.proxy.endpoint import Endpoint, PortKey, merged, slice_endpoints
 from minik8s.proxy.service import ServicePort, service_ports
 
@@ -23,7 +23,7 @@ class ChangeTracker:
 
     # --- event handlers ---
 
-    def service_changed(self, service: Object) -> bool:
+    def service_changed(self, service: v1.Service) -> bool:
         """Record an added or updated Service; return whether its proxied ports changed."""
         key = _key(service)
         ports = service_ports(service, self.family)
@@ -36,14 +36,14 @@ class ChangeTracker:
         self._changed.add(key)
         return True
 
-    def service_deleted(self, service: Object) -> bool:
+    def service_deleted(self, service: v1.Service) -> bool:
         key = _key(service)
         if self._ports.pop(key, None) is None:
             return False
         self._changed.add(key)
         return True
 
-    def slice_changed(self, endpoint_slice: Object) -> bool:
+    def slice_changed(self, endpoint_slice: v1.EndpointSlice) -> bool:
         key = service_key(endpoint_slice)
         if key is None:
             return False
@@ -54,7 +54,7 @@ class ChangeTracker:
         slices[endpoint_slice["metadata"]["name"]] = endpoints
         return self._mark_changed(key)
 
-    def slice_deleted(self, endpoint_slice: Object) -> bool:
+    def slice_deleted(self, endpoint_slice: v1.EndpointSlice) -> bool:
         key = service_key(endpoint_slice)
         slices = self._slices.get(key) if key is not None else None
         if key is None or slices is None or slices.pop(endpoint_slice["metadata"]["name"], None) is None:
@@ -89,11 +89,11 @@ class ChangeTracker:
         return merged(by_port.get(port_key, ()) for by_port in self._slices.get(key, {}).values())
 
 
-def _key(obj: Object) -> str:
+def _key(obj: v1.Service) -> str:
     return f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
 
 
-def service_key(endpoint_slice: Object) -> str | None:
+def service_key(endpoint_slice: v1.EndpointSlice) -> str | None:
     """Return ``namespace/name`` of an EndpointSlice's Service, or None if it has no service-name label."""
     meta = endpoint_slice["metadata"]
     name = (meta.get("labels") or {}).get(SERVICE_NAME_LABEL)

@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 
 import orjson
 
-from minik8s.apimachinery.meta import Object, ReadOnlyObject
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.selectors import Selector, from_label_selector
 
 NamespaceLabels = Mapping[str, Mapping[str, str]]
@@ -24,16 +24,16 @@ class PodAffinityTerm:
 
     __slots__ = ("namespace_selector", "namespaces", "selector", "topology_key")
 
-    def __init__(self, owner_namespace: str, term: Object) -> None:
+    def __init__(self, owner_namespace: str, term: v1.PodAffinityTerm) -> None:
         self.topology_key: str = term["topologyKey"]
         # No selector at all matches nothing, an empty one everything.
         self.selector: Selector | None = (
             from_label_selector(term["labelSelector"]) if term.get("labelSelector") is not None else None
         )
-        namespaces = term.get("namespaces") or ()
+        namespaces = term.get("namespaces") or []
         selector = term.get("namespaceSelector")
         if not namespaces and selector is None:
-            namespaces = (owner_namespace,)
+            namespaces = [owner_namespace]
         self.namespaces = frozenset(namespaces)
         self.namespace_selector: Selector | None = from_label_selector(selector) if selector is not None else None
 
@@ -62,7 +62,7 @@ def _cached_term(owner_namespace: str, term: bytes) -> PodAffinityTerm:
     return PodAffinityTerm(owner_namespace, orjson.loads(term))
 
 
-def _term(owner: Labelled, term: Object) -> PodAffinityTerm:
+def _term(owner: Labelled, term: v1.PodAffinityTerm) -> PodAffinityTerm:
     """Return the parsed term from a cache, so that replicas share one object and it is matched only once."""
     text = orjson.dumps(term, option=orjson.OPT_SORT_KEYS)
     return (
@@ -72,11 +72,11 @@ def _term(owner: Labelled, term: Object) -> PodAffinityTerm:
     )
 
 
-def affinity_terms(owner: Labelled, affinity: ReadOnlyObject | None) -> list[PodAffinityTerm]:
+def affinity_terms(owner: Labelled, affinity: v1.PodAffinity | v1.PodAntiAffinity | None) -> list[PodAffinityTerm]:
     terms = (affinity or {}).get("requiredDuringSchedulingIgnoredDuringExecution") or ()
     return [_term(owner, term) for term in terms]
 
 
-def weighted_terms(owner: Labelled, affinity: ReadOnlyObject | None) -> list[WeightedTerm]:
+def weighted_terms(owner: Labelled, affinity: v1.PodAffinity | v1.PodAntiAffinity | None) -> list[WeightedTerm]:
     terms = (affinity or {}).get("preferredDuringSchedulingIgnoredDuringExecution") or ()
     return [WeightedTerm(term["weight"], _term(owner, term["podAffinityTerm"])) for term in terms]

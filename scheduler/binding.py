@@ -6,7 +6,7 @@ from typing import Any, Protocol
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.scheduler.pod import PodInfo
 
@@ -44,7 +44,7 @@ class PodWriter:
     def __init__(self, client: Client, scheduler_name: str) -> None:
         self._client = client
         self._scheduler_name = scheduler_name
-        self._pods = client.resource("v1", "pods")
+        self._pods: ResourceClient[v1.Pod] = client.resource("v1", "pods")
 
     async def bind(self, pod: PodInfo, node_name: str) -> None:
         """Bind the pod to the node. Raises ApiError: 409 if it is already bound, 404 if it was deleted."""
@@ -64,7 +64,7 @@ class PodWriter:
         ``nominated_node`` is written to ``status.nominatedNodeName``: an empty string clears it, and None leaves it
         unchanged.
         """
-        status: Object = {}
+        status: Object = {}  # a patch, in which None removes a field
         current = pod.pod.get("status") or {}
         condition = _changed_condition(pod.pod, "PodScheduled", "False", reason, message)
         if condition is not None:
@@ -107,10 +107,10 @@ async def write_best_effort(write: Callable[..., Awaitable[None]], pod: PodInfo,
         log.info("status of %s not written: %s", pod.key, str(error) or type(error).__name__)
 
 
-def _changed_condition(pod: v1.Pod, type_: str, value: str, reason: str, message: str) -> Object | None:
+def _changed_condition(pod: v1.Pod, type_: str, value: str, reason: str, message: str) -> v1.Condition | None:
     """Return the condition to write, or None when the pod already has exactly this one."""
     current = meta.get_condition(pod, type_) or {}
-    wanted: Object = {"type": type_, "status": value, "reason": reason, "message": message}
+    wanted: v1.Condition = {"type": type_, "status": value, "reason": reason, "message": message}
     if generation := pod["metadata"].get("generation"):
         wanted["observedGeneration"] = generation
     if wanted.items() <= current.items():

@@ -5,8 +5,9 @@
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.backoff import Backoff
@@ -123,7 +124,7 @@ class _Parts:
         served: set[tuple[str, str]],
         configuration: "Configuration | None",
     ) -> None:
-        def informer(kind: tuple[str, str]) -> Informer | None:
+        def informer(kind: tuple[str, str]) -> Informer[Any] | None:
             return factory.informer(*kind) if kind in served else None
 
         services = factory.informer(*_SERVICES)
@@ -131,7 +132,7 @@ class _Parts:
             owner: owner_informer for owner, kind in _OWNERS.items() if (owner_informer := informer(kind)) is not None
         }
         budgets = informer(_BUDGETS)
-        list_budgets: Callable[[], list[Object]] = budgets.list if budgets is not None else list
+        list_budgets: Callable[[], list[v1.PodDisruptionBudget]] = budgets.list if budgets is not None else list
         rng = current_world().random
         self.cache = Cache()
         nominator = Nominator()

@@ -2,10 +2,8 @@
 
 import logging
 from collections.abc import Container, Sequence
-from typing import Any
 
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Informer, InformerFactory
 from minik8s.scheduler.cache import Cache
 from minik8s.scheduler.event import ClusterEvent
@@ -41,14 +39,12 @@ class EventHandlers:
         self._lazy_informers = needs
 
     def attach(self, factory: InformerFactory) -> None:
-        factory.informer("v1", "nodes").on(
-            self.node_changed, lambda old, new: self.node_changed(new), self.node_deleted
-        )
-        pods: Informer = factory.informer("v1", "pods", field_selector=LIVE_PODS)
+        nodes: Informer[v1.Node] = factory.informer("v1", "nodes")
+        nodes.on(self.node_changed, lambda old, new: self.node_changed(new), self.node_deleted)
+        pods: Informer[v1.Pod] = factory.informer("v1", "pods", field_selector=LIVE_PODS)
         pods.on(self.pod_added, self.pod_updated, self.pod_deleted)
-        factory.informer("v1", "namespaces").on(
-            self.namespace_changed, lambda old, new: self.namespace_changed(new), self.namespace_deleted
-        )
+        namespaces: Informer[v1.Namespace] = factory.informer("v1", "namespaces")
+        namespaces.on(self.namespace_changed, lambda old, new: self.namespace_changed(new), self.namespace_deleted)
 
     # --- nodes and namespaces
 
@@ -60,7 +56,7 @@ class EventHandlers:
         self._cache.remove_node(node["metadata"]["name"])
         self._queue.move(ClusterEvent.NODE_DELETE)
 
-    def namespace_changed(self, namespace: Object) -> None:
+    def namespace_changed(self, namespace: v1.Namespace) -> None:
         name = namespace["metadata"]["name"]
         labels = namespace["metadata"].get("labels") or {}
         old_labels = self._cache.namespace_labels.get(name)
@@ -68,7 +64,7 @@ class EventHandlers:
         if old_labels is not None and old_labels != labels:
             self._queue.move(ClusterEvent.NAMESPACE_LABELS)
 
-    def namespace_deleted(self, namespace: Object) -> None:
+    def namespace_deleted(self, namespace: v1.Namespace) -> None:
         self._cache.namespace_labels.pop(namespace["metadata"]["name"], None)
 
     # --- pods
@@ -80,7 +76,7 @@ class EventHandlers:
         else:
             self._update_pending_pod(info)
 
-    def pod_updated(self, old: Object, new: Object) -> None:
+    def pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         info = PodInfo(new)
         if not info.node_name:
             self._update_pending_pod(info)
@@ -148,6 +144,6 @@ class EventHandlers:
         self._queue.move(event or ClusterEvent.POD_OTHER, previous, info)
 
 
-def _claim_statuses(pod: v1.Pod) -> Any:
+def _claim_statuses(pod: v1.Pod) -> list[v1.PodResourceClaimStatus] | None:
     """Return the pod's ``status.resourceClaimStatuses``."""
     return (pod.get("status") or {}).get("resourceClaimStatuses")

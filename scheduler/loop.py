@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, EventRecorder, TransportError
@@ -57,7 +57,7 @@ class SchedulingLoop:
         writer: PodWriter,
         recorder: EventRecorder,
         *,
-        budgets: Callable[[], Sequence[Object]],
+        budgets: Callable[[], Sequence[v1.PodDisruptionBudget]],
         rng: random.Random,
         reserve: Callable[[PodInfo, NodeInfo], Reservation | None] = lambda pod, node: None,
         release: Callable[[PodInfo, FitError], Coroutine[Any, Any, None] | None] = lambda pod, failure: None,

@@ -62,7 +62,7 @@ class NodeInfo:
         self.node = node
         self.allocatable = Allocatable(node)
         metadata = node["metadata"] if node else {}
-        spec = (node or {}).get("spec") or {}
+        spec = (node.get("spec") if node else None) or {}
         self.labels: dict[str, str] = metadata.get("labels") or {}
         self.unschedulable: bool = bool(spec.get("unschedulable"))
         self.taints: tuple[Taint, ...] = tuple(
@@ -133,5 +133,5 @@ class NodeInfo:
 
 def node_images(node: v1.Node | None) -> dict[str, int]:
     """Return the size in bytes of each container image in the Node's status, keyed by each of the image's names."""
-    images = ((node or {}).get("status") or {}).get("images") or ()
+    images = ((node.get("status") or {}).get("images") if node else None) or ()
     return {name: image.get("sizeBytes") or 0 for image in images for name in image.get("names") or ()}

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.scheduler.algorithm import Algorithm
 from minik8s.scheduler.diagnosis import FitError, availability
@@ -41,7 +41,7 @@ class NotPreempting(Exception):
 
 
 def preempt(
-    pod: PodInfo, failure: FitError, algorithm: Algorithm, budgets: Sequence[Object], rng: random.Random
+    pod: PodInfo, failure: FitError, algorithm: Algorithm, budgets: Sequence[v1.PodDisruptionBudget], rng: random.Random
 ) -> Candidate:
     """Return the best node and victims to preempt for the pod. Raises :class:`NotPreempting` if there are none."""
     _check_eligible(pod, failure, algorithm)
@@ -85,7 +85,7 @@ def _dry_run(
     pod: PodInfo,
     nodes: Sequence[NodeInfo],
     algorithm: Algorithm,
-    budgets: Sequence[Object],
+    budgets: Sequence[v1.PodDisruptionBudget],
     counts: Counter[str],
     rng: random.Random,
 ) -> list[Candidate]:
@@ -113,7 +113,7 @@ def _importance(pod: PodInfo) -> tuple[int, float]:
 
 
 def select_victims(
-    pod: PodInfo, node: NodeInfo, algorithm: Algorithm, budgets: Sequence[Object], counts: Counter[str]
+    pod: PodInfo, node: NodeInfo, algorithm: Algorithm, budgets: Sequence[v1.PodDisruptionBudget], counts: Counter[str]
 ) -> Candidate | None:
     """Choose the lower-priority pods to evict so that the pod fits on this node, sparing as many as possible.
 
@@ -144,7 +144,7 @@ def select_victims(
     return Candidate(node.name, sorted(victims, key=_importance), violations)
 
 
-def protected_by_budgets(pods: Iterable[PodInfo], budgets: Sequence[Object]) -> set[str]:
+def protected_by_budgets(pods: Iterable[PodInfo], budgets: Sequence[v1.PodDisruptionBudget]) -> set[str]:
     """Return the uids of the pods whose eviction, in this order, would violate a PodDisruptionBudget."""
     pods = list(pods)
     protected: set[str] = set()

@@ -4,10 +4,8 @@ CPU is in millicores, everything else in its base unit (bytes or counts).
 """
 
 from collections.abc import Mapping
-from typing import Any
 
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import add, aggregate_resources, raise_to, whole_amounts
 
 #: Default requests used in scoring only (never in filtering), so that pods without requests do not all land on one
@@ -21,7 +19,7 @@ class Requests:
 
     __slots__ = ("cpu", "ephemeral", "extended", "memory", "nonzero_cpu", "nonzero_memory")
 
-    def __init__(self, spec: v1.PodSpec, statuses: Mapping[str, Object] | None = None) -> None:
+    def __init__(self, spec: v1.PodSpec, statuses: Mapping[str, v1.ContainerStatus] | None = None) -> None:
         requests = _pod_requests(spec, {}, statuses)
         with_defaults = _pod_requests(spec, {"cpu": DEFAULT_MILLI_CPU, "memory": DEFAULT_MEMORY}, statuses)
         self.cpu = requests.pop("cpu", 0)
@@ -45,7 +43,7 @@ class Requests:
 
 
 def _container_requests(
-    container: v1.Container, defaults: Mapping[str, int], statuses: Mapping[str, Object] | None
+    container: v1.Container, defaults: Mapping[str, int], statuses: Mapping[str, v1.ContainerStatus] | None
 ) -> dict[str, int]:
     requests = whole_amounts((container.get("resources") or {}).get("requests"))
     if statuses and (status := statuses.get(container["name"])) is not None:
@@ -58,14 +56,14 @@ def _container_requests(
 
 
 def _pod_requests(
-    spec: v1.PodSpec, defaults: Mapping[str, int], statuses: Mapping[str, Object] | None
+    spec: v1.PodSpec, defaults: Mapping[str, int], statuses: Mapping[str, v1.ContainerStatus] | None
 ) -> dict[str, int]:
     total = aggregate_resources(spec, lambda container: _container_requests(container, defaults, statuses))
     add(total, whole_amounts(spec.get("overhead")))
     return total
 
 
-def container_statuses(pod: v1.Pod) -> dict[str, Any] | None:
+def container_statuses(pod: v1.Pod) -> dict[str, v1.ContainerStatus] | None:
     """Return the container statuses by name if any reports allocated resources, else None."""
     statuses = (pod.get("status") or {}).get("containerStatuses") or ()
     if any("resources" in status or "allocatedResources" in status for status in statuses):
@@ -79,7 +77,7 @@ class Allocatable:
     __slots__ = ("cpu", "ephemeral", "extended", "memory", "pods")
 
     def __init__(self, node: v1.Node | None) -> None:
-        status = (node or {}).get("status") or {}
+        status = (node.get("status") if node else None) or {}
         amounts = whole_amounts(status.get("allocatable") or status.get("capacity"))
         self.cpu = amounts.pop("cpu", 0)
         self.memory = amounts.pop("memory", 0)

@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
 from minik8s.proxy.tracker import service_key
 
 SCHEMA_VERSION = "1.1.0"
@@ -45,14 +46,14 @@ class LookupResult:
     elsewhere: str = ""
 
 
-class Objects(Protocol):
+class Objects(Protocol[ObjectT]):
     """The subset of an informer's interface that the zone uses."""
 
-    def get(self, key: str) -> Object | None: ...
+    def get(self, key: str) -> ObjectT | None: ...
 
-    def add_index(self, name: str, function: Callable[[Object], Iterable[str]]) -> None: ...
+    def add_index(self, name: str, function: Callable[[ObjectT], Iterable[str]]) -> None: ...
 
-    def by_index(self, name: str, value: str) -> list[Object]: ...
+    def by_index(self, name: str, value: str) -> list[ObjectT]: ...
 
 
 class _Port(NamedTuple):
@@ -80,22 +81,22 @@ _BY_NAMESPACE = "namespace"
 _BY_SERVICE = "service"
 
 
-def _service_addresses(service: Object) -> Sequence[str]:
-    spec = service.get("spec") or {}
+def _service_addresses(service: v1.Service) -> Sequence[str]:
+    spec = service["spec"]
     addresses = spec.get("clusterIPs") or [spec.get("clusterIP") or ""]
     return [a for a in addresses if a not in ("", "None")]
 
 
-def _namespace(obj: Object) -> Sequence[str]:
+def _namespace(obj: ReadOnlyObject) -> Sequence[str]:
     return [obj["metadata"]["namespace"]]
 
 
-def _service_keys(endpoint_slice: Object) -> Sequence[str]:
+def _service_keys(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
     key = service_key(endpoint_slice)
     return [key] if key else []
 
 
-def _hostname_keys(endpoint_slice: Object) -> Sequence[str]:
+def _hostname_keys(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
     """Return ``namespace/service/hostname`` for each of a slice's endpoints."""
     key = service_key(endpoint_slice)
     return [
@@ -103,7 +104,7 @@ def _hostname_keys(endpoint_slice: Object) -> Sequence[str]:
     ]
 
 
-def _named_addresses(endpoint_slice: Object) -> Sequence[str]:
+def _named_addresses(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
     """Return the addresses of a slice's endpoints that have a hostname; only those get PTR records."""
     return [a for e in endpoint_slice.get("endpoints") or () if e.get("hostname") for a in e["addresses"][:1]]
 
@@ -117,7 +118,15 @@ class Zone:
     ``address`` is the IP of this DNS server, and ``host`` that of the developer's machine, if known.
     """
 
-    def __init__(self, domain: str, address: str, services: Objects, slices: Objects, *, host: str = "") -> None:
+    def __init__(
+        self,
+        domain: str,
+        address: str,
+        services: Objects[v1.Service],
+        slices: Objects[v1.EndpointSlice],
+        *,
+        host: str = "",
+    ) -> None:
         self._host = host
         self.domain = domain.lower().strip(".")
         self._address = address
@@ -180,7 +189,7 @@ class Zone:
         service = self._services.get(key)
         if service is None or len(prefix) > 2:
             return LookupResult(exists=False)
-        spec = service.get("spec") or {}
+        spec = service["spec"]
         if spec.get("type") == "ExternalName":
             target = _external_name(spec)
             return self._alias(name, kind, target) if target and not prefix else LookupResult(exists=False)
@@ -230,9 +239,9 @@ class Zone:
 
     def _alias_behind(self, name: str) -> str:
         """Return the target of the ExternalName Service with this DNS name, or "" if there is none."""
-        service, _, namespace = name.removesuffix(f".svc.{self.domain}").partition(".")
-        spec = (self._services.get(f"{namespace}/{service}") or {}).get("spec") or {}
-        return _external_name(spec) if name.endswith(f".svc.{self.domain}") else ""
+        service_name, _, namespace = name.removesuffix(f".svc.{self.domain}").partition(".")
+        service = self._services.get(f"{namespace}/{service_name}")
+        return _external_name(service["spec"]) if service and name.endswith(f".svc.{self.domain}") else ""
 
     # --- reverse lookups
 
@@ -260,7 +269,7 @@ class Zone:
 
 
 def _of_cluster_ips(
-    name: str, kind: str, base: str, service: Object, named_port: tuple[str, str] | None
+    name: str, kind: str, base: str, service: v1.Service, named_port: tuple[str, str] | None
 ) -> LookupResult:
     """Return the records of a Service with a cluster IP. ``base`` is the Service's own DNS name."""
     ports = [port for port in map(_port, service["spec"].get("ports") or ()) if port.matches(named_port)]
@@ -300,15 +309,15 @@ def _srv_records(name: str, targets: list[tuple[str, _Port]]) -> list[Record]:
     return [Record(name, "SRV", (0, weight, port.number, target)) for target, port in dict.fromkeys(targets)]
 
 
-def _port(port: Object) -> _Port:
+def _port(port: ReadOnlyObject) -> _Port:
     return _Port(port.get("name") or "", (port.get("protocol") or "TCP").lower(), port["port"])
 
 
-def _hostname(entry: Object) -> str:
+def _hostname(entry: v1.Endpoint) -> str:
     return entry.get("hostname") or entry["addresses"][0].replace(".", "-").replace(":", "-")
 
 
-def _external_name(spec: Object) -> str:
+def _external_name(spec: v1.ServiceSpec) -> str:
     """Return a Service's ``externalName``; "" for other types, and for an IP address, which no CNAME can name."""
     name = str(spec["externalName"]).lower().rstrip(".") if spec.get("type") == "ExternalName" else ""
     return "" if _is_address(name) else name

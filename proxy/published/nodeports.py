@@ -4,7 +4,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.informer import Informer, without_managed_fields
@@ -18,7 +18,7 @@ Listener = tuple[str, str, int]  # protocol, address, port
 Lead = Callable[[str, int], TcpRelay | UdpRelay]
 
 
-def listeners(services: Sequence[Object]) -> dict[Listener, int]:
+def listeners(services: Sequence[v1.Service]) -> dict[Listener, int]:
     """Map each host address to listen on to the NodePort that it forwards to."""
     node_ports: dict[Listener, int] = {}
     for service in services:
@@ -35,14 +35,14 @@ def listeners(services: Sequence[Object]) -> dict[Listener, int]:
 async def publish(kubeconfig: str, lead: Lead) -> None:
     """Watch Services and relay their NodePorts from the host's loopback, until cancelled."""
     async with Client(Config.load(kubeconfig), user_agent="published") as client:
-        services = Informer(client.resource("v1", "services"), transform=without_managed_fields)
+        services: Informer[v1.Service] = Informer(client.resource("v1", "services"), transform=without_managed_fields)
         changed = asyncio.Event()
         services.on_any(lambda _: changed.set())
         await client.wait_ready()
         await first_failure(services.run(), _follow(services, changed, lead))
 
 
-async def _follow(services: Informer, changed: asyncio.Event, make_relay: Lead) -> None:
+async def _follow(services: Informer[v1.Service], changed: asyncio.Event, make_relay: Lead) -> None:
     """Start and stop relays after each change of the Services. A listener that failed to open is not retried."""
     relays: dict[Listener, tuple[int, TcpRelay | UdpRelay | None]] = {}
     try:

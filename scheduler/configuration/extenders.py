@@ -197,7 +197,7 @@ class HTTPExtender:
             return True
         for container in (*pod.spec["containers"], *(pod.spec.get("initContainers") or ())):
             resources = container.get("resources") or {}
-            if any(not self._managed.isdisjoint(resources.get(part) or ()) for part in ("requests", "limits")):
+            if not self._managed.isdisjoint([*(resources.get("requests") or ()), *(resources.get("limits") or ())]):
                 return True
         return False
 
