@@ -2,9 +2,8 @@
 
 from collections.abc import Iterable, Mapping
 
-from minik8s.apimachinery import nodeaffinity, quantity
+from minik8s.apimachinery import nodeaffinity, quantity, v1
 from minik8s.apimachinery.hostports import HostPort, conflict
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import whole
 from minik8s.apimachinery.tolerations import matching
 from minik8s.kubelet.container import spec
@@ -13,7 +12,7 @@ from minik8s.kubelet.container.resources import pod_requests
 Rejection = tuple[str, str]  # reason, message
 
 
-def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rejection | None:
+def check_predicates(pod: v1.Pod, node: v1.Node, others: Iterable[v1.Pod]) -> Rejection | None:
     """Check the pod against the node, on which the pods ``others`` are already admitted.
 
     Return the ``(reason, message)`` of the first predicate that fails, or None if the pod can run.
@@ -29,7 +28,7 @@ def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rej
     )
 
 
-def _check_os(pod: Object) -> Rejection | None:
+def _check_os(pod: v1.Pod) -> Rejection | None:
     """Reject pods for another OS.
 
     The restricted Pod Security level relaxes its checks for Windows pods, so running one would bypass it.
@@ -40,7 +39,7 @@ def _check_os(pod: Object) -> Rejection | None:
     return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
 
 
-def _check_groups_policy(pod: Object, node: Object) -> Rejection | None:
+def _check_groups_policy(pod: v1.Pod, node: v1.Node) -> Rejection | None:
     """Reject ``supplementalGroupsPolicy: Strict`` if the runtime cannot omit the groups from the image's
     ``/etc/group``.
     """
@@ -56,13 +55,13 @@ def _predicate_failed(name: str, detail: str) -> Rejection:
     return name, f"Predicate {name} failed: {detail}"
 
 
-def _check_affinity(pod: Object, node: Object) -> Rejection | None:
+def _check_affinity(pod: v1.Pod, node: v1.Node) -> Rejection | None:
     if nodeaffinity.matches(pod["spec"], node):
         return None
     return _predicate_failed("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
 
 
-def _check_taints(pod: Object, node: Object) -> Rejection | None:
+def _check_taints(pod: v1.Pod, node: v1.Node) -> Rejection | None:
     tolerations = pod["spec"].get("tolerations") or []
     for taint in node["spec"].get("taints") or []:
         if taint["effect"] == "NoExecute" and not matching(tolerations, taint):
@@ -70,7 +69,7 @@ def _check_taints(pod: Object, node: Object) -> Rejection | None:
     return None
 
 
-def _host_ports(pod: Object) -> set[HostPort]:
+def _host_ports(pod: v1.Pod) -> set[HostPort]:
     """Return the ``(IP, protocol, port)`` that a pod takes on the node. On the host network, that is every port."""
     host_network = spec.is_host_network(pod)
     ports = set()
@@ -82,18 +81,18 @@ def _host_ports(pod: Object) -> set[HostPort]:
     return ports
 
 
-def _check_ports(pod: Object, others: list[Object]) -> Rejection | None:
+def _check_ports(pod: v1.Pod, others: list[v1.Pod]) -> Rejection | None:
     requested = _host_ports(pod)
     if requested and any(conflict(requested, _host_ports(other)) for other in others):
         return _predicate_failed("NodePorts", "node(s) didn't have free ports for the requested pod ports")
     return None
 
 
-def _check_resources(pod: Object, node: Object, others: list[Object]) -> Rejection | None:
+def _check_resources(pod: v1.Pod, node: v1.Node, others: list[v1.Pod]) -> Rejection | None:
     return insufficient(pod, (node.get("status") or {}).get("allocatable") or {}, others)
 
 
-def insufficient(pod: Object, allocatable: Mapping[str, str], others: list[Object]) -> Rejection | None:
+def insufficient(pod: v1.Pod, allocatable: Mapping[str, str], others: list[v1.Pod]) -> Rejection | None:
     """Check that the pod's requests, added to those of the pods ``others``, fit into the node's ``allocatable``.
 
     Return ``("OutOf<resource>", message)`` for the first resource that does not fit, or None.

@@ -14,14 +14,14 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
-from minik8s.kubeclient import Client, Config, EventRecorder, Informer
+from minik8s.kubeclient import Client, Config, EventRecorder, Informer, ResourceClient
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet import _containerized, _nodeview, admission, cnifiles
 from minik8s.kubelet._containerized import desktop, rootdir
@@ -144,9 +144,13 @@ class Kubelet:
         client = self.client
         statuses = self.status_manager
         by_node = f"spec.nodeName={self.options.node_name}"
-        self.pods = Informer(client.resource("v1", "pods"), field_selector=by_node, transform=without_managed_fields)
+        self.pods: Informer[v1.Pod] = Informer(
+            client.resource("v1", "pods"), field_selector=by_node, transform=without_managed_fields
+        )
         self.pods.on(add=statuses.seen, update=lambda _, pod: statuses.seen(pod))
-        self.services = Informer(client.resource("v1", "services"), transform=without_managed_fields)
+        self.services: Informer[v1.Service] = Informer(
+            client.resource("v1", "services"), transform=without_managed_fields
+        )
         self.static = StaticPods(self.options)
         self._mirrors = MirrorPodController(client, self.pods, self.static, statuses, self.node_state.get_node)
 
@@ -274,9 +278,9 @@ class Kubelet:
         )
         self.registration = registration
         self.lease = NodeLease(self.client, options.node_name, lambda: registration.uid)
-        nodes = self.client.resource("v1", "nodes")
+        nodes: ResourceClient[v1.Node] = self.client.resource("v1", "nodes")
         by_name = f"metadata.name={options.node_name}"
-        self.nodes = Informer(nodes, field_selector=by_name, transform=without_managed_fields)
+        self.nodes: Informer[v1.Node] = Informer(nodes, field_selector=by_name, transform=without_managed_fields)
         self.nodes.on_any(self._node_changed)
         self._routes = self._new_route_syncer()
 
@@ -424,10 +428,10 @@ class Kubelet:
 
     # --- admission ----------------------------------------------------------------------------------------------
 
-    def _admit(self, pod: Object, others: list[Object]) -> admission.Rejection | None:
+    def _admit(self, pod: v1.Pod, others: list[v1.Pod]) -> admission.Rejection | None:
         return self._check_node_fit(pod, others) or (self.cpus.admit(pod) if self.cpus is not None else None)
 
-    def _check_node_fit(self, pod: Object, others: list[Object]) -> admission.Rejection | None:
+    def _check_node_fit(self, pod: v1.Pod, others: list[v1.Pod]) -> admission.Rejection | None:
         """Run the admission checks in order. A critical pod that lacks resources preempts others instead."""
         node = self.nodes.get(self.options.node_name) or self.node_state.node  # the node informer may lag behind
         rejection = self.shutdown.admit() if self.shutdown is not None else None
@@ -441,18 +445,18 @@ class Kubelet:
 
     # --- the node -----------------------------------------------------------------------------------------------
 
-    def _node_changed(self, node: Object) -> None:
+    def _node_changed(self, node: v1.Node) -> None:
         self.registration.seen(node)
         self.csi.node_changed()
         self._follow_pod_cidr(node)
 
-    def _follow_pod_cidr(self, node: Object) -> None:
+    def _follow_pod_cidr(self, node: v1.Node) -> None:
         cidr = ",".join(node["spec"].get("podCIDRs") or [node["spec"].get("podCIDR") or ""])
         if cidr and cidr != self.cidr and not self.options.pod_cidr:
             self.cidr = cidr
             self._cidr_task = asyncio.create_task(self._update_pod_cidr(cidr), name="podCIDR")
 
-    async def _resume_pod_network(self, node: Object) -> None:
+    async def _resume_pod_network(self, node: v1.Node) -> None:
         """Give the runtime the podCIDR of an existing Node first, or a restart would report the node NotReady."""
         self._follow_pod_cidr(node)
         if self._cidr_task is not None:
@@ -495,7 +499,9 @@ class Kubelet:
         reference = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "uid": name}}
         self.events.event(reference, type_, reason, message)
 
-    def _record_container_event(self, pod: Object, container: Object, type_: str, reason: str, message: str) -> None:
+    def _record_container_event(
+        self, pod: v1.Pod, container: v1.Container, type_: str, reason: str, message: str
+    ) -> None:
         self.events.event(pod, type_, reason, message, field_path=field_path(pod, container))
 
 

@@ -7,8 +7,7 @@ on). A container may use only those that it has a limit for, through ``mmap`` or
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from minik8s.apimachinery import quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import quantity, v1
 from minik8s.kubelet.container import spec
 
 RESOURCE = "hugepages-"
@@ -48,7 +47,7 @@ def is_medium(medium: str) -> bool:
     return medium == MEDIUM or medium.startswith(f"{MEDIUM}-")
 
 
-def page_size(medium: str, pod: Object) -> int:
+def page_size(medium: str, pod: v1.Pod) -> int:
     """Return the page size in bytes for a volume's medium.
 
     Raises ValueError unless the pod requests exactly one matching size.
@@ -65,7 +64,7 @@ def page_size(medium: str, pod: Object) -> int:
     return sizes.pop()
 
 
-def _requested_page_sizes(pod: Object) -> Iterator[int]:
+def _requested_page_sizes(pod: v1.Pod) -> Iterator[int]:
     for holder in (pod["spec"], *spec.containers(pod), *spec.init_containers(pod)):
         for name in (holder.get("resources") or {}).get("requests") or ():
             if name.startswith(RESOURCE):

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid, restart_count
 from minik8s.kubelet.cri.api import Container
 
@@ -66,7 +66,7 @@ class Layout:
         folder = self.pod_logs(labels[POD_NAMESPACE], labels[POD_NAME], pod_uid(container))
         return folder / log_path(container_name(container), restart_count(container))
 
-    def logs_of_runs(self, pod: Object, container: str) -> dict[int, Path]:
+    def logs_of_runs(self, pod: v1.Pod, container: str) -> dict[int, Path]:
         """Return the log files of all instances of a container, keyed by restart count, including instances that the
         runtime no longer has.
         """

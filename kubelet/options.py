@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import names, quantity, v1
 from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
 from minik8s.kubelet.cpus import cpuset
@@ -45,15 +45,15 @@ def _labels(text: str) -> dict[str, str]:
     return labels
 
 
-def _taints(text: str) -> list[dict[str, Any]]:
+def _taints(text: str) -> list[v1.Taint]:
     return [_taint(part) for part in parts(text)]
 
 
-def _taint(text: str) -> dict[str, Any]:
+def _taint(text: str) -> v1.Taint:
     match = _TAINT.fullmatch(text)
     if not match:
         raise ValueError(f"{text!r}: want key=value:NoSchedule, PreferNoSchedule or NoExecute")
-    taint = {"key": match[1], "effect": match[3]}
+    taint: v1.Taint = {"key": match[1], "effect": match[3]}
     return {**taint, "value": match[2]} if match[2] else taint
 
 
@@ -194,7 +194,7 @@ class Options(Connecting, TlsOptions, Logging):
     cluster_domain: str = flag("cluster.local", "the cluster's DNS domain")
     resolv_conf: str = flag("/etc/resolv.conf", "the host's resolver configuration")
     node_labels: dict[str, str] = flag("", "labels to register the Node with: key=value,...", read=_labels)
-    taints: list[dict[str, Any]] = flag(
+    taints: list[v1.Taint] = flag(
         "", "taints to register the Node with: key=value:effect,...", name="register-with-taints", read=_taints
     )
     capacity: dict[str, int] = flag(

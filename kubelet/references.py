@@ -8,7 +8,8 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterator
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import Client, Informer
 from minik8s.kubelet.container import spec
 
@@ -19,13 +20,13 @@ log = logging.getLogger(__name__)
 _PLURALS = {"ConfigMap": "configmaps", "Secret": "secrets"}
 
 
-def references_of(pod: Object) -> set[Reference]:
+def references_of(pod: v1.Pod) -> set[Reference]:
     """Return the ConfigMaps and Secrets that a pod uses for image pulls, environment variables and volumes."""
     namespace = pod["metadata"]["namespace"]
     return {(kind, namespace, name) for kind, name in _kinds_and_names(pod) if name}
 
 
-def _kinds_and_names(pod: Object) -> Iterator[tuple[str, str]]:
+def _kinds_and_names(pod: v1.Pod) -> Iterator[tuple[str, str]]:
     """Yield the kind and name of each ConfigMap and Secret in a pod's spec, with repeats."""
     for secret in pod["spec"].get("imagePullSecrets") or []:
         yield "Secret", secret.get("name", "")
@@ -40,11 +41,11 @@ def _kinds_and_names(pod: Object) -> Iterator[tuple[str, str]]:
         elif "secret" in volume:
             yield "Secret", volume["secret"].get("secretName", "")
         elif "projected" in volume:
-            for source in volume["projected"].get("sources") or []:
-                yield from _source_references(source, "configMap", "secret")
+            for projection in volume["projected"].get("sources") or []:
+                yield from _source_references(projection, "configMap", "secret")
 
 
-def _source_references(source: Object, config_map: str, secret: str) -> Iterator[tuple[str, str]]:
+def _source_references(source: ReadOnlyObject, config_map: str, secret: str) -> Iterator[tuple[str, str]]:
     """Yield the kind and name that ``source`` holds under the keys ``config_map`` and ``secret``."""
     if source.get(config_map):
         yield "ConfigMap", source[config_map].get("name", "")
@@ -70,7 +71,7 @@ class ReferenceManager:
         self._watched: dict[Reference, _Watched] = {}
         self._references_by_uid: dict[str, set[Reference]] = {}
 
-    def register(self, pod: Object) -> None:
+    def register(self, pod: v1.Pod) -> None:
         """Watch the objects that a pod refers to. Call again after each change of the pod."""
         uid = pod["metadata"]["uid"]
         references = references_of(pod)
@@ -107,7 +108,7 @@ class ReferenceManager:
             for uid in sorted(watched.users):
                 self._on_change(uid)
 
-    async def wait_synced(self, pod: Object) -> None:
+    async def wait_synced(self, pod: v1.Pod) -> None:
         """Wait until the watches of all objects that the pod refers to have synced."""
         for reference in sorted(self._references_by_uid.get(pod["metadata"]["uid"], ())):
             watched = self._watched.get(reference)

@@ -9,7 +9,7 @@ import os
 import re
 from collections.abc import Iterable, Mapping
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 
 FORBIDDEN = "SysctlForbidden"
 
@@ -71,7 +71,7 @@ class Allowlist:
             else:
                 self._names.add(name)
 
-    def refuse(self, pod: Object) -> tuple[str, str] | None:
+    def refuse(self, pod: v1.Pod) -> tuple[str, str] | None:
         """Return ``(reason, message)`` if the pod sets a forbidden sysctl, else None."""
         spec = pod["spec"]
         shared_with_host = {"net": spec.get("hostNetwork"), "ipc": spec.get("hostIPC")}

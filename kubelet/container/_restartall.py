@@ -4,8 +4,7 @@ The kubelet reports the condition ``AllContainersRestarting``, removes every con
 nothing has run. The containers that caused the restart are removed last, so a restarted kubelet can finish it.
 """
 
-from minik8s.apimachinery import restarts
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import restarts, v1
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus
@@ -16,7 +15,7 @@ REASON = "RestartingAllContainers"
 MESSAGE = "The container is removed because RestartAllContainers in place"
 
 
-def causes(pod: Object, observed: ObservedPod) -> list[ContainerStatus]:
+def causes(pod: v1.Pod, observed: ObservedPod) -> list[ContainerStatus]:
     """Return the containers whose latest exit restarts the whole pod."""
     triggers = []
     for container in (*spec.init_containers(pod), *spec.containers(pod)):
@@ -28,7 +27,7 @@ def causes(pod: Object, observed: ObservedPod) -> list[ContainerStatus]:
     return triggers
 
 
-def removal_order(pod: Object, observed: ObservedPod) -> list[ContainerStatus]:
+def removal_order(pod: v1.Pod, observed: ObservedPod) -> list[ContainerStatus]:
     """Return the containers to remove, or none if no restart is due. Ephemeral containers stay."""
     triggers = causes(pod, observed)
     if not triggers:

@@ -6,7 +6,7 @@ Upstream: ``GetPodDNS`` in ``pkg/kubelet/network/dns``.
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.net import resolvconf
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import DNSConfig
@@ -36,7 +36,7 @@ class ClusterDns:
     resolv_conf: str = "/etc/resolv.conf"
 
 
-def hostname(pod: Object) -> str:
+def hostname(pod: v1.Pod) -> str:
     """Return the pod's short hostname: ``hostnameOverride``, else its ``hostname`` or name cut to a DNS label."""
     if "hostnameOverride" in pod["spec"]:
         return str(pod["spec"]["hostnameOverride"])
@@ -44,7 +44,7 @@ def hostname(pod: Object) -> str:
     return name[:_MAX_LABEL].rstrip("-.")
 
 
-def domain(pod: Object, cluster_domain: str) -> str:
+def domain(pod: v1.Pod, cluster_domain: str) -> str:
     """Return the pod's DNS domain under its headless Service, or "" without ``spec.subdomain``."""
     subdomain = pod["spec"].get("subdomain")
     if not subdomain or "hostnameOverride" in pod["spec"]:
@@ -52,7 +52,7 @@ def domain(pod: Object, cluster_domain: str) -> str:
     return f"{subdomain}.{pod['metadata']['namespace']}.svc.{cluster_domain}"
 
 
-def kernel_hostname(pod: Object, cluster_domain: str, node_name: str) -> str:
+def kernel_hostname(pod: v1.Pod, cluster_domain: str, node_name: str) -> str:
     """Return the hostname that the pod's containers see."""
     if spec.is_host_network(pod):
         return node_name
@@ -63,7 +63,7 @@ def kernel_hostname(pod: Object, cluster_domain: str, node_name: str) -> str:
     return name
 
 
-def hosts_file(pod: Object, ips: list[str], cluster_domain: str) -> str:
+def hosts_file(pod: v1.Pod, ips: list[str], cluster_domain: str) -> str:
     """Return the text of the pod's /etc/hosts: the fixed entries, its own addresses and its ``hostAliases``."""
     text = _HOSTS
     name = hostname(pod)
@@ -112,7 +112,7 @@ def host_dns(path: str) -> DNSConfig:
     return config
 
 
-def pod_dns(pod: Object, cluster: ClusterDns) -> DNSConfig:
+def pod_dns(pod: v1.Pod, cluster: ClusterDns) -> DNSConfig:
     """Return the pod's DNS configuration by ``dnsPolicy``.
 
     As upstream, ClusterFirst falls back to Default without a cluster DNS.
@@ -169,7 +169,7 @@ def _reachable(servers: list[str], cluster: ClusterDns) -> list[str]:
     return reachable or list(cluster.servers)
 
 
-def _merge_dns_config(base: DNSConfig, dns_config: Object) -> DNSConfig:
+def _merge_dns_config(base: DNSConfig, dns_config: v1.PodDNSConfig) -> DNSConfig:
     """Append the pod's ``dnsConfig`` to ``base``. An option replaces the one of the same name."""
     options = {o.partition(":")[0]: o for o in base.options}
     for option in dns_config.get("options") or []:

@@ -9,8 +9,8 @@ import re
 from collections import ChainMap
 from collections.abc import Callable, Iterable, Sequence
 
-from minik8s.apimachinery import names, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import names, quantity, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.expansion import SizeBudget, expand
 from minik8s.kubelet.container.failures import config_error
@@ -21,7 +21,7 @@ _NOT_TEXT = re.compile("[\0\udc80-\udcff]")
 _GO_ESCAPES = {'"': '"', "\\": "\\", "\n": "n", "\r": "r", "\t": "t", "\a": "a", "\b": "b", "\f": "f", "\v": "v"}
 
 
-def service_variables(services: Iterable[Object]) -> dict[str, str]:
+def service_variables(services: Iterable[v1.Service]) -> dict[str, str]:
     """Return the Docker-link style variables of Services, such as ``REDIS_SERVICE_HOST`` and
     ``REDIS_PORT_6379_TCP_ADDR``.
     """
@@ -52,11 +52,11 @@ def service_variables(services: Iterable[Object]) -> dict[str, str]:
     return variables
 
 
-def visible_services(pod: Object, services: Iterable[Object]) -> list[Object]:
+def visible_services(pod: v1.Pod, services: Iterable[v1.Service]) -> list[v1.Service]:
     """Return the ``kubernetes`` Service, plus those of the pod's namespace unless enableServiceLinks is false."""
     links = pod["spec"].get("enableServiceLinks", True)
     namespace = pod["metadata"]["namespace"]
-    by_name: dict[str, Object] = {}
+    by_name: dict[str, v1.Service] = {}
     for service in services:
         meta = service["metadata"]
         if meta["namespace"] == "default" and meta["name"] == "kubernetes":
@@ -67,16 +67,16 @@ def visible_services(pod: Object, services: Iterable[Object]) -> list[Object]:
 
 
 def environment(
-    pod: Object,
-    container: Object,
+    pod: v1.Pod,
+    container: v1.Container,
     *,
-    services: Iterable[Object],
+    services: Iterable[v1.Service],
     lookup: Lookup,
     pod_ips: list[str],
     host_ips: list[str],
     allocatable: dict[str, str],
     skipped: Callable[[str, list[str]], None] = lambda source, keys: None,
-    from_file: Callable[[Object], str | None] = lambda reference: None,
+    from_file: Callable[[v1.FileKeySelector], str | None] = lambda reference: None,
 ) -> dict[str, str]:
     """Return a container's environment variables by name.
 
@@ -110,7 +110,7 @@ def environment(
 
 
 def _add_source(
-    source: Object,
+    source: ReadOnlyObject,
     variables: dict[str, str],
     lookup: Lookup,
     skipped: Callable[[str, list[str]], None],
@@ -147,9 +147,9 @@ def _text(obj: Object, value: str) -> str:
 
 
 def _value_from(
-    pod: Object,
-    container: Object,
-    source: Object,
+    pod: v1.Pod,
+    container: v1.Container,
+    source: ReadOnlyObject,
     lookup: Lookup,
     pod_ips: list[str],
     host_ips: list[str],
@@ -180,14 +180,14 @@ def _value_from(
     raise config_error(f"unsupported environment variable source: {', '.join(source)}")
 
 
-def _from_file(reference: Object, read_value: Callable[[Object], str | None]) -> str | None:
+def _from_file(reference: v1.FileKeySelector, read_value: Callable[[v1.FileKeySelector], str | None]) -> str | None:
     value = read_value(reference)
     if value is None and not reference.get("optional"):
         raise config_error(f"environment variable key {reference['key']!r} not found in file {reference['path']!r}")
     return value
 
 
-def field_value(pod: Object, path: str, pod_ips: Sequence[str] = (), host_ips: Sequence[str] = ()) -> str:
+def field_value(pod: v1.Pod, path: str, pod_ips: Sequence[str] = (), host_ips: Sequence[str] = ()) -> str:
     """Return the value of a downward API field path as text."""
     meta = pod["metadata"]
     pod_spec = pod["spec"]
@@ -206,10 +206,10 @@ def field_value(pod: Object, path: str, pod_ips: Sequence[str] = (), host_ips: S
     }
     if path in simple:
         return simple[path]()
-    for field in ("labels", "annotations"):
+    for field, values in (("labels", meta.get("labels")), ("annotations", meta.get("annotations"))):
         start = f"metadata.{field}['"
         if path.startswith(start) and path.endswith("']"):
-            return (meta.get(field) or {}).get(path[len(start) : -2], "")
+            return (values or {}).get(path[len(start) : -2], "")
     raise config_error(f"unsupported fieldPath: {path}")
 
 
@@ -233,7 +233,7 @@ def _escape(char: str) -> str:
     return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
-def resource_value(pod: Object, container: Object, reference: Object, allocatable: dict[str, str]) -> str:
+def resource_value(pod: v1.Pod, container: v1.Container, reference: ReadOnlyObject, allocatable: dict[str, str]) -> str:
     """Return the value of a ``resourceFieldRef`` as text, in units of its divisor, rounded up.
 
     If the container has no such limit, the pod-level limit is used, or else the node's allocatable amount.

@@ -4,7 +4,7 @@ import zlib
 
 import orjson
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.cri.api import Container, PodSandbox
 
 POD_NAME = "io.kubernetes.pod.name"
@@ -21,12 +21,12 @@ PRE_STOP = "io.kubernetes.container.preStopHandler"
 GRACE_PERIOD = "io.kubernetes.pod.terminationGracePeriod"
 
 
-def container_hash(container: Object) -> str:
+def container_hash(container: v1.Container) -> str:
     """Hash a container's name and image. The image is the only mutable field whose change forces a restart."""
     return f"{zlib.crc32(orjson.dumps([container['name'], container.get('image', '')])):08x}"
 
 
-def sandbox_labels(pod: Object) -> dict[str, str]:
+def sandbox_labels(pod: v1.Pod) -> dict[str, str]:
     meta = pod["metadata"]
     return {
         **(meta.get("labels") or {}),
@@ -36,7 +36,7 @@ def sandbox_labels(pod: Object) -> dict[str, str]:
     }
 
 
-def container_labels(pod: Object, container: Object) -> dict[str, str]:
+def container_labels(pod: v1.Pod, container: v1.Container) -> dict[str, str]:
     meta = pod["metadata"]
     return {
         POD_NAME: meta["name"],
@@ -46,7 +46,7 @@ def container_labels(pod: Object, container: Object) -> dict[str, str]:
     }
 
 
-def container_annotations(pod: Object, container: Object, restart_count: int) -> dict[str, str]:
+def container_annotations(pod: v1.Pod, container: v1.Container, restart_count: int) -> dict[str, str]:
     annotations = {
         HASH: container_hash(container),
         RESOURCES: orjson.dumps(container.get("resources") or {}).decode(),

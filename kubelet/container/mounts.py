@@ -2,13 +2,13 @@
 of a container's status (upstream's ``kubelet_pods.go``).
 """
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.container.failures import config_error
 
 _PROPAGATION = {"HostToContainer": "HOST_TO_CONTAINER", "Bidirectional": "BIDIRECTIONAL"}
 
 
-def is_recursive_read_only(mount: Object, *, supported: bool) -> bool:
+def is_recursive_read_only(mount: v1.VolumeMount, *, supported: bool) -> bool:
     """Return whether a volume mount is to be made recursively read-only: it asks for ``Enabled`` or ``IfPossible``, and
     ``supported`` says that the runtime can do it. Raises ContainerFailure for ``Enabled`` without that support.
     """
@@ -20,7 +20,7 @@ def is_recursive_read_only(mount: Object, *, supported: bool) -> bool:
     return supported and _wants_recursive(mount)
 
 
-def mount_statuses(container: Object, *, recursive_supported: bool) -> list[Object]:
+def mount_statuses(container: v1.Container, *, recursive_supported: bool) -> list[v1.VolumeMountStatus]:
     """Return ``volumeMounts`` for the container's status.
 
     ``recursiveReadOnly: IfPossible`` is reported as ``Enabled`` if the runtime supports it (``recursive_supported``),
@@ -28,17 +28,17 @@ def mount_statuses(container: Object, *, recursive_supported: bool) -> list[Obje
     """
     statuses = []
     for mount in container.get("volumeMounts") or ():
-        entry = {"name": mount["name"], "mountPath": mount["mountPath"]}
+        entry: v1.VolumeMountStatus = {"name": mount["name"], "mountPath": mount["mountPath"]}
         if mount.get("readOnly"):
             mode = "Enabled" if recursive_supported and _wants_recursive(mount) else "Disabled"
-            entry.update(readOnly=True, recursiveReadOnly=mode)
+            entry.update({"readOnly": True, "recursiveReadOnly": mode})
         statuses.append(entry)
     return statuses
 
 
-def _wants_recursive(mount: Object) -> bool:
+def _wants_recursive(mount: v1.VolumeMount) -> bool:
     return mount.get("recursiveReadOnly") in ("Enabled", "IfPossible")
 
 
-def propagation(mount: Object) -> str:
+def propagation(mount: v1.VolumeMount) -> str:
     return _PROPAGATION.get(mount.get("mountPropagation") or "", "PRIVATE")

@@ -1,7 +1,6 @@
 """Translates requests and limits into kernel settings: CPU shares and quota, memory limit and oom_score_adj."""
 
-from minik8s.apimachinery import podresources, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import podresources, quantity, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import LinuxResources
 
@@ -14,13 +13,13 @@ BEST_EFFORT_OOM = 1000
 _NODE_CRITICAL_PRIORITY = 2_000_001_000
 
 
-def requests(container: Object) -> dict[str, str]:
+def requests(container: v1.Container) -> dict[str, str]:
     """Return a container's resource requests. A missing request defaults to the limit."""
     resources = container.get("resources") or {}
     return {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
 
 
-def limits(container: Object) -> dict[str, str]:
+def limits(container: v1.Container | v1.PodSpec) -> dict[str, str]:
     return (container.get("resources") or {}).get("limits") or {}
 
 
@@ -34,13 +33,13 @@ def quota(milli_cpu: int) -> int:
     return max(milli_cpu * PERIOD // 1000, _MIN_QUOTA) if milli_cpu else 0
 
 
-def qos_class(pod: Object) -> str:
+def qos_class(pod: v1.Pod) -> str:
     """Return the pod's QoS class from its status, or compute it from the spec."""
     reported = (pod.get("status") or {}).get("qosClass")
     return reported or podresources.qos_class(pod["spec"])
 
 
-def oom_score_adj(pod: Object, container: Object, memory_capacity: int) -> int:
+def oom_score_adj(pod: v1.Pod, container: v1.Container, memory_capacity: int) -> int:
     """Return a container's oom_score_adj. Among Burstable pods, a smaller memory request gets a higher score."""
     priority = pod["spec"].get("priority") or 0  # a static pod may have only the class
     if priority >= _NODE_CRITICAL_PRIORITY or pod["spec"].get("priorityClassName") == "system-node-critical":
@@ -57,11 +56,11 @@ def oom_score_adj(pod: Object, container: Object, memory_capacity: int) -> int:
     return min(max(score, 1000 + GUARANTEED_OOM), BEST_EFFORT_OOM - 1)
 
 
-def _memory_request(container: Object) -> int:
+def _memory_request(container: v1.Container) -> int:
     return quantity.value(requests(container).get("memory", "0"))
 
 
-def linux_resources(pod: Object, container: Object, memory_capacity: int) -> LinuxResources:
+def linux_resources(pod: v1.Pod, container: v1.Container, memory_capacity: int) -> LinuxResources:
     effective_limits = {**limits(pod["spec"]), **limits(container)}  # pod-level limits are the default
     cpu_limit = quantity.milli(effective_limits.get("cpu", "0"))
     cpu_request = quantity.milli(requests(container).get("cpu", "0"))
@@ -74,14 +73,14 @@ def linux_resources(pod: Object, container: Object, memory_capacity: int) -> Lin
     )
 
 
-def pod_level_limits(pod: Object) -> dict[str, int]:
+def pod_level_limits(pod: v1.Pod) -> dict[str, int]:
     """Return the limits of ``spec.resources``, each with the pod's overhead, in the units of :func:`pod_requests`."""
     overhead = podresources.whole_amounts(pod["spec"].get("overhead"))
     amounts = podresources.whole_amounts(limits(pod["spec"]))
     return {name: amount + overhead.get(name, 0) for name, amount in amounts.items() if amount}
 
 
-def pod_requests(pod: Object) -> dict[str, int]:
+def pod_requests(pod: v1.Pod) -> dict[str, int]:
     """Return the pod's effective requests, overhead included: cpu in millicores, other resources in whole units (bytes
     or a count).
 

@@ -3,7 +3,8 @@
 from functools import cache
 from pathlib import Path
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import config_error
@@ -11,9 +12,9 @@ from minik8s.kubelet.container.spec import full_name
 from minik8s.kubelet.cri.api import MASKED_PATHS, READONLY_PATHS, Image, SecurityContext
 
 
-def effective(pod: Object, container: Object) -> Object:
+def effective(pod: v1.Pod, container: v1.Container) -> Object:
     """Return a container's effective security context; its own fields override the pod's."""
-    pod_context = pod["spec"].get("securityContext") or {}
+    pod_context: ReadOnlyObject = pod["spec"].get("securityContext") or {}
     container_context = container.get("securityContext") or {}
     names = ("runAsUser", "runAsGroup", "runAsNonRoot", "seccompProfile", "appArmorProfile")
     merged = {name: pod_context[name] for name in names if pod_context.get(name) is not None}
@@ -21,19 +22,19 @@ def effective(pod: Object, container: Object) -> Object:
     return merged
 
 
-def common_user(pod: Object) -> int | None:
+def common_user(pod: v1.Pod) -> int | None:
     """Return the ``runAsUser`` that all containers share, or None if there is none. Upstream: ``FsUserFrom``."""
     containers = (*spec.init_containers(pod), *spec.containers(pod))
     users = {effective(pod, container).get("runAsUser") for container in containers}
     return users.pop() if len(users) == 1 else None
 
 
-def fs_group(pod: Object) -> int | None:
+def fs_group(pod: v1.Pod) -> int | None:
     return (pod["spec"].get("securityContext") or {}).get("fsGroup")
 
 
 def security_context(
-    pod: Object, container: Object, profiles: Path, *, seccomp_default: bool = True
+    pod: v1.Pod, container: v1.Container, profiles: Path, *, seccomp_default: bool = True
 ) -> SecurityContext:
     """Build a container's CRI security context.
 
@@ -76,7 +77,7 @@ def _masked_paths() -> list[str]:
     return [*MASKED_PATHS, *_thermal_throttle_paths()]
 
 
-def _seccomp(profile: Object, profiles: Path) -> str:
+def _seccomp(profile: ReadOnlyObject, profiles: Path) -> str:
     if profile["type"] != "Localhost":
         return "runtime/default" if profile["type"] == "RuntimeDefault" else "unconfined"
     name = profile.get("localhostProfile") or ""
@@ -85,7 +86,7 @@ def _seccomp(profile: Object, profiles: Path) -> str:
     return f"localhost/{_nodeview.find(profiles / name)}"
 
 
-def _apparmor(profile: Object | None) -> str:
+def _apparmor(profile: ReadOnlyObject | None) -> str:
     if not profile:
         return ""
     if profile.get("type") == "Localhost":
@@ -93,7 +94,7 @@ def _apparmor(profile: Object | None) -> str:
     return "runtime/default" if profile.get("type") == "RuntimeDefault" else "unconfined"
 
 
-def check_non_root(pod: Object, container: Object, image: Image) -> None:
+def check_non_root(pod: v1.Pod, container: v1.Container, image: Image) -> None:
     """Raise ContainerFailure if runAsNonRoot is set and the user is root or cannot be verified."""
     context = effective(pod, container)
     if not context.get("runAsNonRoot"):

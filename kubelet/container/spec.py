@@ -3,69 +3,79 @@
 from collections.abc import Iterator
 
 from minik8s.apimachinery import restarts as rules
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.podresources import is_sidecar as is_sidecar
 
 _SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
 _DEFAULT_GRACE_SECONDS = 30
 
 
-def init_containers(pod: Object) -> list[Object]:
+def init_containers(pod: v1.Pod) -> list[v1.Container]:
     return pod["spec"].get("initContainers") or []
 
 
-def containers(pod: Object) -> list[Object]:
+def containers(pod: v1.Pod) -> list[v1.Container]:
     return pod["spec"]["containers"]
 
 
-def ephemeral_containers(pod: Object) -> list[Object]:
+def ephemeral_containers(pod: v1.Pod) -> list[v1.Container]:
     return pod["spec"].get("ephemeralContainers") or []
 
 
-def every_container(pod: Object) -> Iterator[Object]:
+def every_container(pod: v1.Pod) -> Iterator[v1.Container]:
     yield from init_containers(pod)
     yield from containers(pod)
     yield from ephemeral_containers(pod)
 
 
-def container_named(pod: Object, name: str) -> Object | None:
+def container_statuses(status: v1.PodStatus) -> Iterator[v1.ContainerStatus]:
+    """Yield the statuses of a pod's init, regular and ephemeral containers."""
+    yield from status.get("initContainerStatuses") or ()
+    yield from status.get("containerStatuses") or ()
+    yield from status.get("ephemeralContainerStatuses") or ()
+
+
+def container_named(pod: v1.Pod, name: str) -> v1.Container | None:
     return next((c for c in every_container(pod) if c["name"] == name), None)
 
 
-def image_volumes(pod: Object, container: Object) -> list[Object]:
+def image_volumes(pod: v1.Pod, container: v1.Container) -> list[v1.Container]:
     """Return the image volumes that a container mounts, each as a container-like dict with ``image`` and
     ``imagePullPolicy``.
     """
     mounted = {mount["name"] for mount in container.get("volumeMounts") or []}
-    sources = [v["image"] for v in pod["spec"].get("volumes") or [] if "image" in v and v["name"] in mounted]
-    return [{"image": image["reference"], "imagePullPolicy": image.get("pullPolicy")} for image in sources]
+    volumes = [v for v in pod["spec"].get("volumes") or [] if "image" in v and v["name"] in mounted]
+    return [
+        {"name": v["name"], "image": v["image"]["reference"], "imagePullPolicy": v["image"].get("pullPolicy", "")}
+        for v in volumes
+    ]
 
 
-def restart_policy(pod: Object) -> str:
+def restart_policy(pod: v1.Pod) -> str:
     return pod["spec"].get("restartPolicy") or "Always"
 
 
-def restarts(pod: Object, container: Object, exit_code: int) -> bool:
+def restarts(pod: v1.Pod, container: v1.Container, exit_code: int) -> bool:
     """Return whether a container that exited with this code is restarted."""
     return rules.restarts(container, restart_policy(pod), exit_code)
 
 
-def runs_once(pod: Object, container: Object) -> bool:
+def runs_once(pod: v1.Pod, container: v1.Container) -> bool:
     """Return whether a container is never restarted, whatever its exit code."""
     policy = container.get("restartPolicy") or restart_policy(pod)
     return policy == "Never" and not container.get("restartPolicyRules")
 
 
-def is_host_network(pod: Object) -> bool:
+def is_host_network(pod: v1.Pod) -> bool:
     return bool(pod["spec"].get("hostNetwork"))
 
 
-def has_managed_hosts_file(pod: Object) -> bool:
+def has_managed_hosts_file(pod: v1.Pod) -> bool:
     """Whether the kubelet writes the pod's /etc/hosts. Otherwise the runtime provides the node's."""
     return not is_host_network(pod) or bool(pod["spec"].get("hostAliases"))
 
 
-def is_mirror(pod: Object) -> bool:
+def is_mirror(pod: v1.Pod) -> bool:
     """Return whether this is the mirror pod of a static pod.
 
     The kubelet must never run a mirror pod itself, since a drain would not evict it.
@@ -73,30 +83,30 @@ def is_mirror(pod: Object) -> bool:
     return "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
 
 
-def is_critical(pod: Object) -> bool:
+def is_critical(pod: v1.Pod) -> bool:
     """Return whether the pod has a system-critical priority."""
     return (pod["spec"].get("priority") or 0) >= _SYSTEM_CRITICAL_PRIORITY
 
 
-def is_deleting(pod: Object) -> bool:
+def is_deleting(pod: v1.Pod) -> bool:
     return bool(pod["metadata"].get("deletionTimestamp"))
 
 
-def phase(pod: Object) -> str:
+def phase(pod: v1.Pod) -> str:
     return (pod.get("status") or {}).get("phase") or "Pending"
 
 
-def is_terminal(pod: Object) -> bool:
+def is_terminal(pod: v1.Pod) -> bool:
     return phase(pod) in ("Succeeded", "Failed")
 
 
-def full_name(pod: Object) -> str:
+def full_name(pod: v1.Pod) -> str:
     """Return ``name_namespace(uid)``, the form used in events and logs."""
     meta = pod["metadata"]
     return f"{meta['name']}_{meta['namespace']}({meta['uid']})"
 
 
-def field_path(pod: Object, container: Object) -> str:
+def field_path(pod: v1.Pod, container: v1.Container) -> str:
     """Return the ``fieldPath`` that identifies a container in an event."""
     name = container["name"]
     if any(c["name"] == name for c in init_containers(pod)):
@@ -106,7 +116,7 @@ def field_path(pod: Object, container: Object) -> str:
     return f"spec.containers{{{name}}}"
 
 
-def termination_grace(pod: Object) -> int:
+def termination_grace(pod: v1.Pod) -> int:
     """Return the seconds between SIGTERM and SIGKILL; as upstream, at least one."""
     grace = pod["metadata"].get("deletionGracePeriodSeconds")
     if grace is None:

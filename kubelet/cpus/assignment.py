@@ -4,8 +4,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from minik8s.apimachinery import quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import quantity, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class, requests
 from minik8s.kubelet.cpus.cpuset import CpuSet
@@ -33,7 +32,7 @@ def _read_topology(cpu: int, name: str, default: int) -> int:
         return default
 
 
-def exclusive_cpu_count(pod: Object, container: Object) -> int:
+def exclusive_cpu_count(pod: v1.Pod, container: v1.Container) -> int:
     """Return the number of exclusive CPUs that a container is entitled to."""
     if pod["spec"].get("resources") or qos_class(pod) != "Guaranteed":
         return 0  # pod-level resources never give exclusive CPUs
@@ -41,7 +40,7 @@ def exclusive_cpu_count(pod: Object, container: Object) -> int:
     return 0 if millicores % 1000 else millicores // 1000
 
 
-def assign(pod: Object, free: CpuSet, topology: Cores) -> dict[str, CpuSet]:
+def assign(pod: v1.Pod, free: CpuSet, topology: Cores) -> dict[str, CpuSet]:
     """Choose exclusive CPUs from ``free`` for the pod's containers, and return them by container name.
 
     Later containers reuse the CPUs of init containers other than sidecars. Raises NotEnoughCPUs.

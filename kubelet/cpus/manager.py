@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable
 from pathlib import Path
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.cpus import assignment, checkpoint, cpuset
@@ -53,7 +53,7 @@ class CPUManager:
         """Return the CPUs that a container may run on, in the kernel's list format."""
         return cpuset.write(self._assigned.get(uid, {}).get(container) or self._shared)
 
-    def admit(self, pod: Object) -> Rejection | None:
+    def admit(self, pod: v1.Pod) -> Rejection | None:
         """Assign the pod's exclusive CPUs, or return a rejection if too few are free."""
         self._release_ended_pods()
         uid = pod["metadata"]["uid"]

@@ -4,7 +4,7 @@ import asyncio
 import hashlib
 from collections.abc import Callable
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.csi.mountpoints import VolumeData
@@ -24,7 +24,7 @@ def name_of(driver: str, handle: str, node: str) -> str:
 class Attachments:
     """Waits for volume attachments. ``node()`` returns this Node; call ``node_changed`` on each update of it."""
 
-    def __init__(self, client: Client, node: Callable[[], Object]) -> None:
+    def __init__(self, client: Client, node: Callable[[], v1.Node]) -> None:
         self._api = client.resource("storage.k8s.io/v1", "volumeattachments")
         self._node = node
         self._node_updated = asyncio.Event()

@@ -3,7 +3,7 @@
 import json
 from typing import Protocol
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.plugins.handler import PluginError
 
@@ -26,7 +26,7 @@ class TopologyCollision(PluginError):
     """A driver's topology conflicts with an existing label of the node."""
 
 
-def empty(node: Object) -> Object:
+def empty(node: v1.Node) -> Object:
     """Return a CSINode without drivers, owned by this Node."""
     owner = {"apiVersion": "v1", "kind": "Node", "name": meta.name(node), "uid": meta.uid(node)}
     return {
@@ -62,7 +62,7 @@ def _normalized(driver: Object) -> Object:
     return {**driver, "topologyKeys": sorted(driver.get("topologyKeys") or ())}
 
 
-def node_patch(node: Object, name: str, info: NodeInfo) -> Object:
+def node_patch(node: v1.Node, name: str, info: NodeInfo) -> Object:
     """Return the Node metadata patch that records a driver; empty if unchanged. Raises TopologyCollision."""
     labels = meta.labels(node)
     for key, value in info.topology.items():
@@ -81,7 +81,7 @@ def node_patch(node: Object, name: str, info: NodeInfo) -> Object:
     }
 
 
-def node_removal_patch(node: Object, name: str) -> Object:
+def node_removal_patch(node: v1.Node, name: str) -> Object:
     """Return the patch that removes a driver from the Node's annotation. Labels stay: volumes may select on them."""
     ids = _node_ids(node)
     if name not in ids:
@@ -90,7 +90,7 @@ def node_removal_patch(node: Object, name: str) -> Object:
     return {"annotations": {_NODE_ID_ANNOTATION: json.dumps(remaining, separators=(",", ":")) if remaining else None}}
 
 
-def _node_ids(node: Object) -> dict[str, str]:
+def _node_ids(node: v1.Node) -> dict[str, str]:
     try:
         ids = json.loads(meta.annotations(node).get(_NODE_ID_ANNOTATION, "{}"))
     except ValueError:

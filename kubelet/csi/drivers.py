@@ -4,8 +4,9 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubelet.csi import csinode
 from minik8s.kubelet.layout import PUBLIC_ROOT, Layout
 from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
@@ -36,11 +37,11 @@ class RegistrationHandler:
         client: Client,
         layout: Layout,
         host: HostPaths,
-        node: Callable[[], Object],
+        node: Callable[[], v1.Node],
         on_registered: Callable[[], None],
     ) -> None:
         self._csi_nodes = client.resource("storage.k8s.io/v1", "csinodes")
-        self._nodes = client.resource("v1", "nodes")
+        self._nodes: ResourceClient[v1.Node] = client.resource("v1", "nodes")
         self._layout = layout
         self._host = host
         self._node = node

@@ -2,8 +2,8 @@
 
 import logging
 
-from minik8s.apimachinery import meta, volumes
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1, volumes
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.csi.volumes import CsiVolumes
@@ -27,7 +27,7 @@ class VolumeExpander:
         #: (pod UID, volume name) -> (claim name, time of the next check)
         self._polled: dict[tuple[str, str], tuple[str, float]] = {}
 
-    def follow(self, pod: Object, volume: Object, claim: str) -> None:
+    def follow(self, pod: v1.Pod, volume: ReadOnlyObject, claim: str) -> None:
         """Start polling the PersistentVolumeClaim named ``claim``, behind the pod's ``volume``, for expansion.
 
         The first check is due at once, since the volume may have grown while it was unmounted.
@@ -43,7 +43,7 @@ class VolumeExpander:
         due = [time for (pod_uid, _volume), (_claim, time) in self._polled.items() if pod_uid == uid]
         return max(0.1, min(due) - current_world().monotonic()) if due else None
 
-    async def expand_if_due(self, pod: Object, volume: Object) -> None:
+    async def expand_if_due(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:
         """Expand the volume if a check is due and its claim has grown.
 
         A failure is reported and does not affect the pod.
@@ -60,7 +60,7 @@ class VolumeExpander:
         except (ApiError, TransportError) as error:
             log.info("claim %s: %s", name, error or type(error).__name__)
 
-    async def _grow(self, pod: Object, claim: Object) -> None:
+    async def _grow(self, pod: v1.Pod, claim: Object) -> None:
         """Expand the file system once the volume has the claim's size, and update the claim's status."""
         persistent_volume = await self._volumes.get(claim["spec"]["volumeName"])
         size = persistent_volume["spec"]["capacity"]["storage"]

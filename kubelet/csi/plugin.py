@@ -9,7 +9,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.csi import csinode
 from minik8s.kubelet.layout import Layout
@@ -38,7 +39,7 @@ class CSIPlugin:
         host: HostPaths,
         tokens: TokenManager,
         *,
-        node: Callable[[], Object],
+        node: Callable[[], v1.Node],
         use_changed: Callable[[], None],
         on_registered: Callable[[], None],
         record_event: Callable[..., None],
@@ -96,8 +97,8 @@ class CSIPlugin:
 
     async def set_up(
         self,
-        pod: Object,
-        volume: Object,
+        pod: v1.Pod,
+        volume: ReadOnlyObject,
         persistent_volume: Object | None = None,
         *,
         claim: str = "",
@@ -112,7 +113,7 @@ class CSIPlugin:
             self._expander.follow(pod, volume, claim)
         return path
 
-    async def refresh(self, pod: Object, volume: Object) -> None:
+    async def refresh(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:
         """Republish or expand an already mounted volume if that is due. Raises VolumeError."""
         if not self._idle:
             await self._volumes.refresh(pod, volume)

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubelet.csi.attachments import name_of
 from minik8s.kubelet.csi.mountpoints import VolumeData
 from minik8s.kubelet.volumes.payload import VolumeError
@@ -38,7 +38,7 @@ class VolumeSpec:
     expand_secret: tuple[str, str] | None = None
 
 
-def persistent(volume: Object, csi_driver: Object | None, node: str, *, readonly: bool) -> VolumeSpec:
+def persistent(volume: ReadOnlyObject, csi_driver: Object | None, node: str, *, readonly: bool) -> VolumeSpec:
     """Build the VolumeSpec for mounting a PersistentVolume on the node named ``node``.
 
     Without a CSIDriver object, the volume is assumed to need attaching.
@@ -64,7 +64,7 @@ def persistent(volume: Object, csi_driver: Object | None, node: str, *, readonly
     )
 
 
-def inline(pod: Object, volume: Object, csi_driver: Object | None) -> VolumeSpec:
+def inline(pod: v1.Pod, volume: ReadOnlyObject, csi_driver: Object | None) -> VolumeSpec:
     """Build the spec of an inline ephemeral volume. Raises VolumeError if the driver does not support that mode."""
     source = volume["csi"]
     driver = source["driver"]
@@ -88,7 +88,7 @@ def inline(pod: Object, volume: Object, csi_driver: Object | None) -> VolumeSpec
     )
 
 
-def _secret(reference: Object | None) -> tuple[str, str] | None:
+def _secret(reference: ReadOnlyObject | None) -> tuple[str, str] | None:
     return (reference["namespace"], reference["name"]) if reference else None
 
 
@@ -106,7 +106,7 @@ def capability(spec: VolumeSpec, mode: str, group: int | None = None) -> dict[st
 
 
 def pod_context(
-    pod: Object, spec: VolumeSpec, csi_driver: Object | None, tokens: Mapping[str, Object]
+    pod: v1.Pod, spec: VolumeSpec, csi_driver: Object | None, tokens: Mapping[str, Object]
 ) -> dict[str, str]:
     """Return the volume context, with pod information and tokens added for drivers that request them."""
     context = dict(spec.context)

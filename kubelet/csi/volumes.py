@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
-from minik8s.apimachinery import meta, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, quantity, v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.container.security import fs_group
@@ -61,7 +61,7 @@ class CsiVolumes:
         layout: Layout,
         host: HostPaths,
         tokens: TokenManager,
-        node: Callable[[], Object],
+        node: Callable[[], v1.Node],
         use_changed: Callable[[], None],
         on_registered: Callable[[], None],
     ) -> None:
@@ -89,7 +89,7 @@ class CsiVolumes:
     # --- setup
 
     async def set_up(
-        self, pod: Object, volume: Object, persistent_volume: Object | None, *, readonly: bool = False
+        self, pod: v1.Pod, volume: ReadOnlyObject, persistent_volume: Object | None, *, readonly: bool = False
     ) -> Path:
         """Mount a pod's volume and return its path. Raises VolumeError or OSError.
 
@@ -125,7 +125,7 @@ class CsiVolumes:
             )
         return mount_point.target
 
-    async def refresh(self, pod: Object, volume: Object) -> None:
+    async def refresh(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:
         """Republish the volume with fresh tokens if that is due; otherwise do nothing."""
         published = self._published.get((meta.uid(pod), volume["name"]))
         if published is None or current_world().monotonic() < published.published_at + _REPUBLISH_SECONDS:
@@ -135,7 +135,7 @@ class CsiVolumes:
             await self._publish(pod, published.spec, published.csi_driver, published.context, mount_point)
         published.published_at = current_world().monotonic()
 
-    async def expand(self, pod: Object, persistent_volume: Object) -> bool:
+    async def expand(self, pod: v1.Pod, persistent_volume: Object) -> bool:
         """Grow the file system to fill its volume.
 
         Return False if the driver has no node expansion. Raises VolumeError.
@@ -156,7 +156,7 @@ class CsiVolumes:
             )
         return True
 
-    async def _stage(self, pod: Object, spec: VolumeSpec, context: dict[str, str]) -> None:
+    async def _stage(self, pod: v1.Pod, spec: VolumeSpec, context: dict[str, str]) -> None:
         """Call NodeStageVolume, unless the driver needs no staging or the volume is staged already."""
         driver, root = self.drivers.get(spec.record.driver)
         mount_point = self._mount_points.staged(spec.record)
@@ -172,7 +172,7 @@ class CsiVolumes:
         await _call_driver(driver.stage(spec.record.handle, self._driver_path(mount_point, root), capability, **fields))
 
     async def _publish(
-        self, pod: Object, spec: VolumeSpec, csi_driver: Object | None, context: dict[str, str], mount_point: MountPoint
+        self, pod: v1.Pod, spec: VolumeSpec, csi_driver: Object | None, context: dict[str, str], mount_point: MountPoint
     ) -> None:
         """Call NodePublishVolume, then apply the pod's fsGroup if the driver leaves that to the kubelet."""
         driver, root = self.drivers.get(spec.record.driver)
@@ -218,7 +218,7 @@ class CsiVolumes:
             text = f"failed to find the secret {name} in the namespace {namespace}"
             raise VolumeError(f"{text} with error: {error or type(error).__name__}") from None
 
-    async def _tokens_for(self, pod: Object, csi_driver: Object | None) -> dict[str, Object]:
+    async def _tokens_for(self, pod: v1.Pod, csi_driver: Object | None) -> dict[str, Object]:
         """Return the service account tokens that the CSIDriver requests, by audience."""
         tokens = {}
         for source in (csi_driver or {"spec": {}})["spec"].get("tokenRequests") or ():
@@ -271,7 +271,7 @@ class CsiVolumes:
         return succeeded
 
 
-def _mount_group(driver: Any, pod: Object) -> int | None:
+def _mount_group(driver: Any, pod: v1.Pod) -> int | None:
     """Return the pod's fsGroup if the driver applies it itself, else None."""
     return fs_group(pod) if driver.has_capability("VOLUME_MOUNT_GROUP") else None
 

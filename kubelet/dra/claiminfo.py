@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from minik8s.apimachinery import meta, resourceclaims
+from minik8s.apimachinery import meta, resourceclaims, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.cri.api import RuntimeServiceError
@@ -54,7 +54,7 @@ class PreparedClaims:
 
     # --- preparing
 
-    async def prepare(self, pod: Object) -> None:
+    async def prepare(self, pod: v1.Pod) -> None:
         """Prepare all of a pod's claims. Idempotent, and cheap once they are prepared. Raises DeviceFailure."""
         try:
             references = [
@@ -81,7 +81,7 @@ class PreparedClaims:
         driver_missing = any(self.drivers.get(name) is None for name in claim.drivers)
         return claim.uid in self._ready or (claim.uid in self._prepared_before_restart and driver_missing)
 
-    async def _prepare(self, pod: Object, key: str, *, from_template: bool) -> None:
+    async def _prepare(self, pod: v1.Pod, key: str, *, from_template: bool) -> None:
         """Record the pod as a user of the claim ``key``, and have its drivers prepare it unless they already have."""
         claim = await self._fetch_claim(pod, key, from_template=from_template)
         names = dict.fromkeys(result["driver"] for result in resourceclaims.results(resourceclaims.allocation(claim)))
@@ -102,7 +102,7 @@ class PreparedClaims:
         self._ready.add(info.uid)
         self.save()
 
-    async def _fetch_claim(self, pod: Object, key: str, *, from_template: bool) -> Object:
+    async def _fetch_claim(self, pod: v1.Pod, key: str, *, from_template: bool) -> Object:
         """Fetch the ResourceClaim ``key`` (``namespace/name``).
 
         Raises DeviceFailure unless it is reserved for the pod and, if it comes from a template, was generated for it.
@@ -127,7 +127,7 @@ class PreparedClaims:
 
     # --- container configuration
 
-    def cdi_devices(self, pod: Object, container: Object) -> Iterator[str]:
+    def cdi_devices(self, pod: v1.Pod, container: v1.Container) -> Iterator[str]:
         """Yield the CDI device names for the claims, or single requests of claims, that a container refers to."""
         claims = {entry: f"{meta.namespace(pod)}/{name}" for entry, name, _ in resourceclaims.names(pod)}
         for used in (container.get("resources") or {}).get("claims") or ():

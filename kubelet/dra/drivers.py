@@ -5,8 +5,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from minik8s.apimachinery import meta, resourceclaims
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, resourceclaims, v1
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.plugins.handler import PluginInfo
@@ -29,7 +28,7 @@ class DeviceDrivers:
     """
 
     def __init__(
-        self, client: Client, host: HostPaths, node: Callable[[], Object], on_registered: Callable[[], None]
+        self, client: Client, host: HostPaths, node: Callable[[], v1.Node], on_registered: Callable[[], None]
     ) -> None:
         self._slices = client.resource(resourceclaims.API_VERSION, "resourceslices")
         self._host = host

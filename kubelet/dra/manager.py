@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubeclient import Client
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes.hostpath import HostPaths
@@ -30,7 +30,7 @@ class DRAManager:
         layout: Layout,
         host: HostPaths,
         *,
-        node: Callable[[], Object],
+        node: Callable[[], v1.Node],
         on_registered: Callable[[], None],
     ) -> None:
         self._client = client
@@ -61,12 +61,12 @@ class DRAManager:
             await self._claims.drivers.wipe_unregistered()
         await asyncio.Event().wait()
 
-    async def prepare(self, pod: Object) -> None:
+    async def prepare(self, pod: v1.Pod) -> None:
         """Prepare the pod's resource claims, if it has any. Raises DeviceFailure."""
         if pod["spec"].get("resourceClaims"):
             await self._claims.prepare(pod)
 
-    def cdi_devices(self, pod: Object, container: Object) -> list[str]:
+    def cdi_devices(self, pod: v1.Pod, container: v1.Container) -> list[str]:
         """Return the CDI device names for a container. Call after ``prepare``."""
         return list(self._claims.cdi_devices(pod, container)) if pod["spec"].get("resourceClaims") else []
 

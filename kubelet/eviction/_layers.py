@@ -5,7 +5,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Protocol, runtime_checkable
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import limits
 from minik8s.kubelet.cri.api import NotFound, RuntimeService, RuntimeServiceError
@@ -23,7 +23,7 @@ class LayerMeasurement(Protocol):
         ...
 
 
-def are_limited(pod: Object) -> bool:
+def are_limited(pod: v1.Pod) -> bool:
     """Return whether the pod's writable layers count towards a limit. An emptyDir's ``sizeLimit`` is not one."""
     return any("ephemeral-storage" in limits(container) for container in spec.every_container(pod))
 

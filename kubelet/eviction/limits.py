@@ -2,26 +2,25 @@
 
 from collections.abc import Mapping
 
-from minik8s.apimachinery import podresources, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import podresources, quantity, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import limits
 
 _STORAGE = "ephemeral-storage"
 
 
-def empty_dirs(pod: Object) -> dict[str, Object]:
+def empty_dirs(pod: v1.Pod) -> dict[str, v1.EmptyDirVolumeSource]:
     """Return the pod's ``emptyDir`` sources by volume name."""
     return {v["name"]: v["emptyDir"] or {} for v in pod["spec"].get("volumes") or () if "emptyDir" in v}
 
 
-def is_limited(pod: Object) -> bool:
+def is_limited(pod: v1.Pod) -> bool:
     """Return whether the pod has any ephemeral storage limit or emptyDir size limit."""
     has_size_limit = any(source.get("sizeLimit") for source in empty_dirs(pod).values())
     return has_size_limit or any(_STORAGE in limits(container) for container in spec.every_container(pod))
 
 
-def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, int]) -> str:
+def exceeded(pod: v1.Pod, volumes: Mapping[str, int], containers: Mapping[str, int]) -> str:
     """Return upstream's eviction message for the first ephemeral storage limit that the pod exceeds, or "".
 
     ``volumes`` maps emptyDir names, and ``containers`` container names, to the bytes that they use.
@@ -30,7 +29,7 @@ def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, i
 
 
 def violation(
-    pod: Object, volumes: Mapping[str, int], containers: Mapping[str, int], files: int = 0
+    pod: v1.Pod, volumes: Mapping[str, int], containers: Mapping[str, int], files: int = 0
 ) -> tuple[str, str]:
     """Return the eviction signal and the message of :func:`exceeded`; both are empty if no limit is exceeded.
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.tolerations import matching
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet._metrics import operations
@@ -60,7 +60,7 @@ class EvictionManager:
         layout: Layout,
         status_manager: StatusManager,
         images: ImageGCManager | None,
-        is_static: Callable[[Object], bool],
+        is_static: Callable[[v1.Pod], bool],
         changed: Callable[[], None],
     ) -> None:
         self._options = options
@@ -86,7 +86,7 @@ class EvictionManager:
         observations = self.observe(self._layout.root)
         return self._pressure.synchronize(observations, current_world().monotonic()), observations
 
-    def admit(self, pod: Object) -> Rejection | None:
+    def admit(self, pod: v1.Pod) -> Rejection | None:
         """Return why the node's pressure rules out admitting this pod, or None."""
         conditions = sorted(self._pressure.conditions)
         if not conditions or self._is_critical(pod):
@@ -95,10 +95,10 @@ class EvictionManager:
             return None
         return EVICTED, f"The node had condition: [{' '.join(conditions)}]. "
 
-    def _is_critical(self, pod: Object) -> bool:
+    def _is_critical(self, pod: v1.Pod) -> bool:
         return spec.is_critical(pod) or self._is_static(pod)
 
-    def preempt_for(self, pod: Object, node: Object, others: list[Object], workers: PodWorkers) -> bool:
+    def preempt_for(self, pod: v1.Pod, node: v1.Node, others: list[v1.Pod], workers: PodWorkers) -> bool:
         """If ``pod`` is critical (static or system-critical), terminate enough of the admitted pods ``others`` for it
         to fit. Return True if pods were preempted, in which case it may be admitted.
         """
@@ -147,7 +147,7 @@ class EvictionManager:
             await self._relieve_pressure(due_thresholds[0], observations, pods, workers)
 
     async def _relieve_pressure(
-        self, threshold: Threshold, observations: Observations, pods: list[Object], workers: PodWorkers
+        self, threshold: Threshold, observations: Observations, pods: list[v1.Pod], workers: PodWorkers
     ) -> None:
         """Free unused images if that can help; otherwise evict the first-ranked pod that is not critical."""
         log.warning("the node is low on %s (%s)", threshold.resource, threshold.signal)
@@ -163,7 +163,7 @@ class EvictionManager:
                 return
         log.error("no evictable pod found")
 
-    async def _evict_over_limits(self, pods: list[Object], workers: PodWorkers) -> bool:
+    async def _evict_over_limits(self, pods: list[v1.Pod], workers: PodWorkers) -> bool:
         """Evict the pods that exceed their ephemeral storage limits, and return whether there were any."""
         limited = [pod for pod in pods if limits.is_limited(pod)]
         if not limited:
@@ -182,13 +182,13 @@ class EvictionManager:
                 evicted = True
         return evicted
 
-    def _grace_period(self, pod: Object, threshold: Threshold) -> int:
+    def _grace_period(self, pod: v1.Pod, threshold: Threshold) -> int:
         """Return the seconds that an evicted pod gets to terminate. Only a soft threshold honours the pod's own."""
         if threshold.grace is None:
             return _IMMEDIATE_GRACE
         return min(spec.termination_grace(pod), max(_IMMEDIATE_GRACE, self._options.eviction_max_pod_grace_period))
 
-    def _evict(self, workers: PodWorkers, pod: Object, signal: str, message: str, grace: int) -> None:
+    def _evict(self, workers: PodWorkers, pod: v1.Pod, signal: str, message: str, grace: int) -> None:
         log.warning("%s is evicted: %s", spec.full_name(pod), message)
         self._last_evicted = pod["metadata"]["uid"]
         if workers.fail(pod, EVICTED, message, grace):
@@ -196,7 +196,7 @@ class EvictionManager:
 
     # --- measuring ----------------------------------------------------------------------------------------------
 
-    async def _usage_by_pod(self, pods: list[Object], resource: str) -> dict[str, ranking.Use]:
+    async def _usage_by_pod(self, pods: list[v1.Pod], resource: str) -> dict[str, ranking.Use]:
         """Return each pod's usage of a resource by UID, omitting pods without measurements."""
         if resource in ("ephemeral-storage", "inodes"):
             inodes = resource == "inodes"
@@ -214,7 +214,7 @@ class EvictionManager:
                 usage[uid] = {s.name: s.memory_working_set_bytes if is_memory else s.processes for s in measured}
         return usage
 
-    async def _measure_disk(self, pods: list[Object], *, inodes: bool = False) -> dict[str, _DiskUsage]:
+    async def _measure_disk(self, pods: list[v1.Pod], *, inodes: bool = False) -> dict[str, _DiskUsage]:
         """Return the usage of each pod's emptyDir volumes, logs and mounted files by UID, in bytes or in inodes."""
         volume_dirs = {pod["metadata"]["uid"]: self._volume_dirs(pod) for pod in pods}
         log_dirs = {pod["metadata"]["uid"]: self._log_dirs(pod) for pod in pods}
@@ -233,21 +233,21 @@ class EvictionManager:
 
         return {uid: usage(uid) for uid in volume_dirs}
 
-    def _mounted_files(self, pod: Object) -> list[Path]:
+    def _mounted_files(self, pod: v1.Pod) -> list[Path]:
         uid = pod["metadata"]["uid"]
         messages = [self._layout.container(uid, container["name"]) for container in spec.every_container(pod)]
         return [self._layout.etc_hosts(uid), *messages]
 
-    def _volume_dirs(self, pod: Object) -> dict[str, Path]:
+    def _volume_dirs(self, pod: v1.Pod) -> dict[str, Path]:
         uid = pod["metadata"]["uid"]
         return {name: self._layout.volume(uid, "empty-dir", name) for name in limits.empty_dirs(pod)}
 
-    def _log_dirs(self, pod: Object) -> dict[str, Path]:
+    def _log_dirs(self, pod: v1.Pod) -> dict[str, Path]:
         meta = pod["metadata"]
         logs = self._layout.pod_logs(meta["namespace"], meta["name"], meta["uid"])
         return {container["name"]: logs / container["name"] for container in spec.every_container(pod)}
 
-    async def _add_layer_usage(self, usage: dict[str, _DiskUsage], pods: list[Object], *, inodes: bool = False) -> None:
+    async def _add_layer_usage(self, usage: dict[str, _DiskUsage], pods: list[v1.Pod], *, inodes: bool = False) -> None:
         """Add the writable layers of the pods' running containers to ``usage``."""
         owners: dict[str, tuple[str, str]] = {}  # container ID -> pod UID and container name
         for pod in pods:
@@ -262,5 +262,5 @@ class EvictionManager:
             containers[name] = containers.get(name, 0) + size
 
 
-def _tolerates_memory_pressure(pod: Object) -> bool:
+def _tolerates_memory_pressure(pod: v1.Pod) -> bool:
     return bool(matching(pod["spec"].get("tolerations") or [], _MEMORY_TAINT))

@@ -5,7 +5,7 @@ Upstream: ``pkg/kubelet/preemption``.
 
 from collections.abc import Callable, Mapping
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.admission import insufficient
 from minik8s.kubelet.container.resources import pod_requests, qos_class
 
@@ -16,8 +16,8 @@ _QOS_ORDER = ("BestEffort", "Burstable", "Guaranteed")
 
 
 def victims(
-    pod: Object, allocatable: Mapping[str, str], others: list[Object], may_go: Callable[[Object], bool]
-) -> list[Object]:
+    pod: v1.Pod, allocatable: Mapping[str, str], others: list[v1.Pod], may_go: Callable[[v1.Pod], bool]
+) -> list[v1.Pod]:
     """Return a minimal set of the pods ``others`` to preempt so that ``pod`` fits into ``allocatable``, lowest QoS
     class first.
 
@@ -25,14 +25,14 @@ def victims(
     enough.
     """
 
-    def preemption_order(other: Object) -> tuple[int, int, int]:
+    def preemption_order(other: v1.Pod) -> tuple[int, int, int]:
         """Sort by QoS class, then by priority, then with the largest requests first."""
         qos_rank = _QOS_ORDER.index(qos_class(other))
         priority = other["spec"].get("priority") or 0
         return qos_rank, priority, -sum(pod_requests(other).values())
 
     remaining = list(others)
-    chosen = list[Object]()
+    chosen = list[v1.Pod]()
     for other in sorted(filter(may_go, others), key=preemption_order):
         if insufficient(pod, allocatable, remaining) is None:
             break

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.quantity import BINARY_SI, DECIMAL_SI, Quantity
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import pod_requests, requests
@@ -16,13 +16,13 @@ _ABOVE_REQUESTS = 1
 _WITHIN_REQUESTS = 2
 
 
-def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> list[Object]:
+def ranked(pods: Iterable[v1.Pod], resource: str, uses: Mapping[str, Use]) -> list[v1.Pod]:
     """Sort pods for eviction: those above their requests first, then by ascending priority, then by the largest excess.
 
     ``uses`` is keyed by pod UID. As upstream, pods without measurements come first.
     """
 
-    def order(pod: Object) -> tuple[int, int, int]:
+    def order(pod: v1.Pod) -> tuple[int, int, int]:
         use = uses.get(pod["metadata"]["uid"])
         if use is None:
             return _UNMEASURED, 0, 0
@@ -33,7 +33,7 @@ def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> li
     return sorted(pods, key=order)
 
 
-def message(pod: Object, threshold: Threshold, observations: Observations, use: Use) -> str:
+def message(pod: v1.Pod, threshold: Threshold, observations: Observations, use: Use) -> str:
     """Return upstream's eviction message, which names each container that uses more than it requests."""
     resource = threshold.resource
     minimum = format_quantity(threshold.least(observations), resource)
@@ -41,7 +41,7 @@ def message(pod: Object, threshold: Threshold, observations: Observations, use: 
     text = f"The node was low on resource: {resource}. Threshold quantity: {minimum}, available: {available}. "
     for container in spec.every_container(pod):
         name = container["name"]
-        requested = pod_requests({"spec": {"containers": [container]}}).get(resource, 0)
+        requested = pod_requests({"metadata": {}, "spec": {"containers": [container]}}).get(resource, 0)
         if use.get(name, 0) > requested:
             request = requests(container).get(resource, "0")
             text += f"Container {name} was using {format_quantity(use[name], resource)}, request is {request}, "

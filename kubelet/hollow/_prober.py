@@ -1,6 +1,6 @@
 """The prober of hollow nodes with ``--probe-delays=false``."""
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.cri.api import ContainerStatus
 from minik8s.kubelet.hollow.fakes import FakeProber
 from minik8s.kubelet.probes.manager import _ProbeKey
@@ -9,7 +9,8 @@ from minik8s.kubelet.probes.manager import _ProbeKey
 class InstantProber(FakeProber):
     """Lets each probe succeed as soon as its container runs."""
 
-    def _start_worker(self, key: _ProbeKey, pod: Object, container: Object, status: ContainerStatus) -> None:
+    def _start_worker(self, key: _ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
         _, _, kind = key
-        probe = {**container[kind.field], "initialDelaySeconds": 0, "successThreshold": 1}
-        super()._start_worker(key, pod, {**container, kind.field: probe}, status)
+        eager = container.copy()
+        eager[kind.field] = {**container[kind.field], "initialDelaySeconds": 0, "successThreshold": 1}
+        super()._start_worker(key, pod, eager, status)

@@ -3,8 +3,8 @@
 A real runtime outlives its kubelet. The hollow one stores nothing, but the API server has all that it knew.
 """
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.cri.api import (
     ContainerMetadata,
@@ -16,10 +16,8 @@ from minik8s.kubelet.cri.api import (
 )
 from minik8s.kubelet.cri.hollow.runtime import HollowRuntime, new_id
 
-_STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
 
-
-def adopt(runtime: HollowRuntime, pod: Object) -> None:
+def adopt(runtime: HollowRuntime, pod: v1.Pod) -> None:
     """Give the runtime the sandbox and containers that the pod's status reports, if any."""
     metadata = pod["metadata"]
     status = pod.get("status") or {}
@@ -34,21 +32,20 @@ def adopt(runtime: HollowRuntime, pod: Object) -> None:
         {},
         [] if spec.is_host_network(pod) else [entry["ip"] for entry in status.get("podIPs") or ()],
     )
-    entries = [entry for field in _STATUSES for entry in status.get(field) or ()]
-    containers = (_container(pod, entry, sandbox.id) for entry in entries)
+    containers = (_container(pod, entry, sandbox.id) for entry in spec.container_statuses(status))
     runtime.adopt(sandbox, [container for container in containers if container is not None])
 
 
-def _container(pod: Object, entry: Object, sandbox_id: str) -> ContainerStatus | None:
+def _container(pod: v1.Pod, entry: v1.ContainerStatus, sandbox_id: str) -> ContainerStatus | None:
     """Return the latest instance of the container with the status ``entry``, or None if it never ran."""
     container = spec.container_named(pod, entry["name"])
     state = entry.get("state") or {}
     if container is None or not entry.get("containerID"):
         return None
     last_state = entry.get("lastState") or {}
-    run = state.get("running") or state.get("terminated") or last_state.get("terminated") or {}
+    run: ReadOnlyObject = state.get("running") or state.get("terminated") or last_state.get("terminated") or {}
     # Use the image and resources that it started with, since the spec may have changed.
-    container = {**container, "image": entry["image"], "resources": entry.get("resources")}
+    container = {**container, "image": entry["image"], "resources": entry.get("resources") or {}}
     attempt = entry.get("restartCount", 0)
     started = _nanoseconds(run.get("startedAt"))
     return ContainerStatus(

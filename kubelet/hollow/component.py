@@ -3,8 +3,7 @@
 import asyncio
 import logging
 
-from minik8s.apimachinery import hollow
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import hollow, v1
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
@@ -57,13 +56,13 @@ class HollowNodes:
             finally:
                 self.shared.numbers.clear()  # no Node change may start a node from here on
 
-    def _node_changed(self, node: Object) -> None:
+    def _node_changed(self, node: v1.Node) -> None:
         name = node["metadata"]["name"]
         self._set_running(name, not _is_failed(node))
         if kubelet := self.kubelets.get(name):
             kubelet.node_changed(node)
 
-    def _node_deleted(self, node: Object) -> None:
+    def _node_deleted(self, node: v1.Node) -> None:
         self._set_running(node["metadata"]["name"], False)
 
     def _set_running(self, name: str, running: bool) -> None:
@@ -79,12 +78,12 @@ class HollowNodes:
             self.kubelets[name] = kubelet
             self._tasks[name] = self._group.create_task(_run_after(self._tasks.get(name), kubelet), name=name)
 
-    def _retry(self, pod: Object) -> None:
+    def _retry(self, pod: v1.Pod) -> None:
         if kubelet := self.kubelets.get(pod["spec"]["nodeName"]):
             kubelet.workers.retry(pod["metadata"]["uid"])
 
 
-def _is_failed(node: Object | None) -> bool:
+def _is_failed(node: v1.Node | None) -> bool:
     return node is not None and (node["metadata"].get("annotations") or {}).get(hollow.FAILED) == "true"
 
 

@@ -1,6 +1,7 @@
 """Replacements for the kubelet's managers that need a machine: volumes, devices, probes and lifecycle hooks."""
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.cri.api import Device, Mount
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
 from minik8s.kubelet.probes.handlers import ProbeResult
@@ -16,7 +17,7 @@ class FakeVolumes:
     def __init__(self, references: ReferenceManager) -> None:
         self._references = references
 
-    async def set_up(self, pod: Object) -> None:
+    async def set_up(self, pod: v1.Pod) -> None:
         """Raise VolumeFailure if a volume needs a ConfigMap, Secret or key that does not exist."""
         for volume in pod["spec"].get("volumes") or ():
             try:
@@ -25,7 +26,7 @@ class FakeVolumes:
             except payload.VolumeError as error:
                 raise VolumeFailure(volume["name"], str(error)) from None
 
-    def _check(self, namespace: str, source: Object) -> None:
+    def _check(self, namespace: str, source: ReadOnlyObject) -> None:
         if reference := source.get("configMap"):
             name = reference.get("name", "")
             payload.config_map(
@@ -36,16 +37,16 @@ class FakeVolumes:
             payload.secret(self._references.get("Secret", namespace, name), reference, name, payload.DEFAULT_MODE)
 
     def mounts(
-        self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
+        self, pod: v1.Pod, container: v1.Container, environment: dict[str, str], *, recursive_supported: bool = False
     ) -> list[Mount]:
         """Return no mounts."""
         return []
 
-    def devices(self, pod: Object, container: Object) -> list[Device]:
+    def devices(self, pod: v1.Pod, container: v1.Container) -> list[Device]:
         """Return no block devices."""
         return []
 
-    def variable(self, pod: Object, reference: Object) -> str:
+    def variable(self, pod: v1.Pod, reference: ReadOnlyObject) -> str:
         """Return an empty value for a ``fileKeyRef``, whose file no container has written."""
         return ""
 
@@ -62,7 +63,7 @@ class FakeVolumes:
 class FakeDevices:
     """Treats every resource claim as prepared."""
 
-    async def prepare(self, pod: Object) -> None:
+    async def prepare(self, pod: v1.Pod) -> None:
         """Do nothing: there is no driver to call."""
 
     async def release(self, uid: str) -> None:
@@ -81,7 +82,7 @@ class FakeProber(ProbeManager):
 class FakeHooks(HandlerRunner):
     """Runs ``sleep`` hooks, and lets ``exec`` and ``httpGet`` hooks succeed at once."""
 
-    async def run(self, handler: Object, uid: str, container: Object, container_id: str) -> None:
+    async def run(self, handler: v1.LifecycleHandler, uid: str, container: v1.Container, container_id: str) -> None:
         """Run one hook of a container in pod ``uid``."""
         if "exec" not in handler and "httpGet" not in handler:
             await super().run(handler, uid, container, container_id)

@@ -4,12 +4,12 @@ Addresses come from 240.0.0.0/4, which is reserved and routed nowhere, so they c
 however many hollow nodes there are. Node ``256 * A + B`` is 241.0.A.B, and its pods have 240.A.B.0/24.
 """
 
-from minik8s.apimachinery import hollow
+from minik8s.apimachinery import hollow, v1
 from minik8s.kubelet.hollow.options import Options
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.options import Options as KubeletOptions
 
-TAINT = {"key": hollow.LABEL, "value": "true", "effect": "NoSchedule"}
+TAINT: v1.Taint = {"key": hollow.LABEL, "value": "true", "effect": "NoSchedule"}
 #: Reported by a process that serves nothing. 0 would mean 10250, where a real kubelet may listen.
 _NO_PORT = 1
 _DISK = 1 << 40

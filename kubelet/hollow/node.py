@@ -8,8 +8,8 @@ import asyncio
 import logging
 from functools import partial
 
-from minik8s.apimachinery import hollow
-from minik8s.apimachinery.meta import Object, condition_is_true
+from minik8s.apimachinery import hollow, v1
+from minik8s.apimachinery.meta import ReadOnlyObject, condition_is_true
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.retrylog import RetryLog
@@ -69,7 +69,8 @@ class HollowKubelet:
         self.name = options.node_name
         self.synced = False
         self._machine = identity.machine(shared.options, number)
-        self._state = NodeState(node=shared.nodes.get(self.name) or {})
+        known = shared.nodes.get(self.name)
+        self._state = NodeState(node=known) if known else NodeState()
         self._events = EventRecorder(shared.client, "kubelet", self.name)
         self._images = runtime.HollowImages()
         self.workers = PodWorkers(shared.statuses, self._record_event)
@@ -165,7 +166,7 @@ class HollowKubelet:
                     retries.failed(f"{self.name}: taint not updated", error)
                     await asyncio.sleep(delay)
 
-    async def _sync_taint(self, node: Object) -> None:
+    async def _sync_taint(self, node: v1.Node) -> None:
         """Add or remove the hollow taint on a Node that was registered with the other ``--taint``."""
         taints = node["spec"].get("taints") or []
         others = [taint for taint in taints if taint["key"] != hollow.LABEL]
@@ -199,20 +200,22 @@ class HollowKubelet:
         self._shared.subscribers[self.name] = pods
         self.synced = True
 
-    def node_changed(self, node: Object) -> None:
+    def node_changed(self, node: v1.Node) -> None:
         """Store the informer's copy of the Node. If the node controller has marked it as not ready, correct that."""
         self._registration.seen(node)
         if not condition_is_true(node, "Ready"):
             self._registration.request_update()
 
-    def _pod(self, uid: str) -> Object | None:
+    def _pod(self, uid: str) -> v1.Pod | None:
         worker = self.workers.get(uid)
         return None if worker is None else worker.pod
 
-    def _admit(self, pod: Object, others: list[Object]) -> admission.Rejection | None:
+    def _admit(self, pod: v1.Pod, others: list[v1.Pod]) -> admission.Rejection | None:
         return admission.check_predicates(pod, self._shared.nodes.get(self.name) or self._state.node, others)
 
-    def _record_event(self, obj: Object, type_: str, reason: str, message: str, *, field_path: str = "") -> None:
+    def _record_event(
+        self, obj: ReadOnlyObject, type_: str, reason: str, message: str, *, field_path: str = ""
+    ) -> None:
         if self._shared.event_limiter.allows(type_):
             self._events.event(obj, type_, reason, message, field_path=field_path)
 

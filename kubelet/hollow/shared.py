@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from minik8s.apimachinery import hollow
+from minik8s.apimachinery import hollow, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Informer
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
@@ -25,18 +25,18 @@ _IDENTITY = ("name", "namespace", "uid", "resourceVersion")
 class NodePods:
     """One node's part of the shared pod informer, as a ``PodSource`` for that node's dispatcher."""
 
-    def __init__(self, informer: Informer, node: str) -> None:
+    def __init__(self, informer: Informer[v1.Pod], node: str) -> None:
         self._informer = informer
         self._node = node
-        self.add: AddHandler
-        self.update: UpdateHandler
-        self.delete: DeleteHandler
+        self.add: AddHandler[v1.Pod]
+        self.update: UpdateHandler[v1.Pod]
+        self.delete: DeleteHandler[v1.Pod]
 
-    def list(self) -> list[Object]:
+    def list(self) -> list[v1.Pod]:
         """Return the pods that are bound to the node."""
         return self._informer.by_index("node", self._node)
 
-    def on(self, *, add: AddHandler, update: UpdateHandler, delete: DeleteHandler) -> None:
+    def on(self, *, add: AddHandler[v1.Pod], update: UpdateHandler[v1.Pod], delete: DeleteHandler[v1.Pod]) -> None:
         """Set the handlers of the node's pod changes."""
         self.add = add
         self.update = update
@@ -50,7 +50,7 @@ class Shared:
     that the pod refers to changes.
     """
 
-    def __init__(self, client: Client, options: Options, retry: Callable[[Object], None]) -> None:
+    def __init__(self, client: Client, options: Options, retry: Callable[[v1.Pod], None]) -> None:
         self.client = client
         self.options = options
         self.behavior = options.behavior
@@ -63,10 +63,14 @@ class Shared:
         self.adopting = asyncio.Lock()
         self.subscribers: dict[str, NodePods] = {}
         self._retry = retry
-        self._by_uid: dict[str, Object] = {}
+        self._by_uid: dict[str, v1.Pod] = {}
         self._templates: dict[str, Object] = {}
-        self.nodes = Informer(client.resource("v1", "nodes"), label_selector=hollow.LABEL, transform=self._slim_node)
-        self.pods = Informer(client.resource("v1", "pods"), field_selector="spec.nodeName!=", transform=self._slim_pod)
+        self.nodes: Informer[v1.Node] = Informer(
+            client.resource("v1", "nodes"), label_selector=hollow.LABEL, transform=self._slim_node
+        )
+        self.pods: Informer[v1.Pod] = Informer(
+            client.resource("v1", "pods"), field_selector="spec.nodeName!=", transform=self._slim_pod
+        )
         self.pods.add_index("node", lambda pod: (pod["spec"]["nodeName"],))
         self.pods.on(self._added, self._updated, self._deleted)
 
@@ -80,7 +84,7 @@ class Shared:
 
     # --- routing pod changes
 
-    def _seen(self, pod: Object) -> NodePods | None:
+    def _seen(self, pod: v1.Pod) -> NodePods | None:
         """Record a pod of this process's nodes, and return its node's handlers if it has subscribed."""
         node = pod["spec"]["nodeName"]
         if node in self.numbers:
@@ -89,15 +93,15 @@ class Shared:
             self.statuses.seen(pod)
         return subscriber
 
-    def _added(self, pod: Object) -> None:
+    def _added(self, pod: v1.Pod) -> None:
         if subscriber := self._seen(pod):
             subscriber.add(pod)
 
-    def _updated(self, old: Object, pod: Object) -> None:
+    def _updated(self, old: v1.Pod, pod: v1.Pod) -> None:
         if subscriber := self._seen(pod):
             subscriber.update(old, pod)
 
-    def _deleted(self, pod: Object) -> None:
+    def _deleted(self, pod: v1.Pod) -> None:
         self._by_uid.pop(pod["metadata"]["uid"], None)
         if subscriber := self.subscribers.get(pod["spec"]["nodeName"]):
             subscriber.delete(pod)

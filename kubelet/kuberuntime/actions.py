@@ -10,8 +10,7 @@ None while there is none.
 
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import _restartall, spec
 from minik8s.kubelet.container.labels import HASH, container_hash
 from minik8s.kubelet.container.observed import ObservedPod
@@ -41,9 +40,9 @@ class PodActions:
     kill_pod: bool = False
     create_sandbox: bool = False
     attempt: int = 0
-    init: list[Object] = field(default_factory=list)
-    containers: list[Object] = field(default_factory=list)
-    ephemeral: list[Object] = field(default_factory=list)
+    init: list[v1.Container] = field(default_factory=list)
+    containers: list[v1.Container] = field(default_factory=list)
+    ephemeral: list[v1.Container] = field(default_factory=list)
     kill: list[ContainerToKill] = field(default_factory=list)
     reset: list[ContainerStatus] = field(default_factory=list)
 
@@ -53,7 +52,7 @@ class PodActions:
         return not (starts or self.kill_pod or self.kill or self.reset)
 
 
-def compute_pod_actions(pod: Object, observed: ObservedPod, probes: ResultsManager) -> PodActions:
+def compute_pod_actions(pod: v1.Pod, observed: ObservedPod, probes: ResultsManager) -> PodActions:
     """Return which sandbox and containers to kill and start so that the pod matches its spec."""
     # A restart rule with the action RestartAllContainers has matched: every container goes, and the sandbox stays.
     if reset := _restartall.removal_order(pod, observed):
@@ -75,7 +74,7 @@ def compute_pod_actions(pod: Object, observed: ObservedPod, probes: ResultsManag
     return actions
 
 
-def should_restart(container: Object, pod: Object, observed: ObservedPod) -> bool:
+def should_restart(container: v1.Container, pod: v1.Pod, observed: ObservedPod) -> bool:
     """Return whether a container needs to be started or restarted."""
     if spec.is_deleting(pod):
         return False
@@ -89,7 +88,7 @@ def should_restart(container: Object, pod: Object, observed: ObservedPod) -> boo
     return spec.restarts(pod, container, status.exit_code)
 
 
-def _sandbox_changed(pod: Object, observed: ObservedPod) -> tuple[bool, int]:
+def _sandbox_changed(pod: v1.Pod, observed: ObservedPod) -> tuple[bool, int]:
     """Return whether the pod needs a new sandbox, and that sandbox's attempt number."""
     latest = observed.sandbox
     if latest is None:
@@ -100,7 +99,7 @@ def _sandbox_changed(pod: Object, observed: ObservedPod) -> tuple[bool, int]:
     return False, latest.metadata.attempt
 
 
-def _actions_for_new_sandbox(pod: Object, observed: ObservedPod, attempt: int) -> PodActions:
+def _actions_for_new_sandbox(pod: v1.Pod, observed: ObservedPod, attempt: int) -> PodActions:
     actions = PodActions(kill_pod=True, create_sandbox=True, attempt=attempt)
     if attempt and observed.containers and all(spec.runs_once(pod, c) for c in spec.containers(pod)):
         # It has already run and must not restart.
@@ -122,7 +121,7 @@ def _actions_for_new_sandbox(pod: Object, observed: ObservedPod, attempt: int) -
     return actions
 
 
-def _any_regular_started(pod: Object, observed: ObservedPod) -> bool:
+def _any_regular_started(pod: v1.Pod, observed: ObservedPod) -> bool:
     for container in spec.containers(pod):
         status = observed.active(container["name"])
         if status is not None and status.state is not ContainerState.CREATED:
@@ -130,7 +129,7 @@ def _any_regular_started(pod: Object, observed: ObservedPod) -> bool:
     return False
 
 
-def _compute_init_actions(pod: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions) -> bool:
+def _compute_init_actions(pod: v1.Pod, observed: ObservedPod, probes: ResultsManager, actions: PodActions) -> bool:
     """Add the init containers to start to ``actions.init``, and return whether the regular containers may run.
 
     The init containers are scanned from last to first: completed ones may have been removed from the runtime, so the
@@ -173,7 +172,7 @@ def _compute_init_actions(pod: Object, observed: ObservedPod, probes: ResultsMan
     return initialized
 
 
-def _prepare_init_retry(pod: Object, container: Object, status: ContainerStatus, actions: PodActions) -> bool:
+def _prepare_init_retry(pod: v1.Pod, container: v1.Container, status: ContainerStatus, actions: PodActions) -> bool:
     """Return whether an init container that neither runs nor has succeeded may be started. If not, kill the pod."""
     if status.state is ContainerState.CREATED:
         return True
@@ -187,7 +186,7 @@ def _prepare_init_retry(pod: Object, container: Object, status: ContainerStatus,
 
 
 def _compute_sidecar_actions(
-    container: Object,
+    container: v1.Container,
     index: int,
     status: ContainerStatus,
     probes: ResultsManager,
@@ -226,7 +225,7 @@ def _compute_sidecar_actions(
 
 
 def _compute_container_actions(
-    pod: Object, container: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions
+    pod: v1.Pod, container: v1.Container, observed: ObservedPod, probes: ResultsManager, actions: PodActions
 ) -> bool:
     """Add the actions for a regular container, and return whether it keeps running."""
     name = container["name"]

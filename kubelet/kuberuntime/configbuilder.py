@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from typing import Protocol
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubelet.container.environment import environment
 from minik8s.kubelet.cri.api import ContainerConfig, Device, Image, Mount
 from minik8s.kubelet.events import RecordEvent
@@ -17,10 +18,10 @@ class _Volumes(Protocol):
     """The part of ``VolumeManager`` that gives a container its share of the pod's volumes."""
 
     def mounts(
-        self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
+        self, pod: v1.Pod, container: v1.Container, environment: dict[str, str], *, recursive_supported: bool = False
     ) -> list[Mount]: ...
-    def devices(self, pod: Object, container: Object) -> list[Device]: ...
-    def variable(self, pod: Object, reference: Object) -> str | None: ...
+    def devices(self, pod: v1.Pod, container: v1.Container) -> list[Device]: ...
+    def variable(self, pod: v1.Pod, reference: ReadOnlyObject) -> str | None: ...
 
 
 class ConfigBuilder:
@@ -32,7 +33,7 @@ class ConfigBuilder:
         cache: PLEG,
         references: ReferenceManager,
         volumes: _Volumes,
-        services: Callable[[], list[Object]],
+        services: Callable[[], list[v1.Service]],
         record_event: RecordEvent,
     ) -> None:
         self._node = node
@@ -42,7 +43,7 @@ class ConfigBuilder:
         self._services = services
         self._record_event = record_event
 
-    def container(self, pod: Object, container: Object, image: Image, attempt: int) -> ContainerConfig:
+    def container(self, pod: v1.Pod, container: v1.Container, image: Image, attempt: int) -> ContainerConfig:
         """Build a container's CRI configuration. Raises ContainerFailure if a reference is missing or not allowed."""
         namespace = pod["metadata"]["namespace"]
 
@@ -79,7 +80,7 @@ class ConfigBuilder:
             target=containerconfig.target(pod, container, self._cache.pod(uid)),
         )
 
-    def _limit_propagation(self, pod: Object, container: Object, mounts: list[Mount]) -> list[Mount]:
+    def _limit_propagation(self, pod: v1.Pod, container: v1.Container, mounts: list[Mount]) -> list[Mount]:
         """Reduce each mount's propagation to what the runtime accepts, and record a warning if that changes any."""
         limited = [self._node.limit_propagation(mount) for mount in mounts]
         pairs = zip(mounts, limited, strict=True)
@@ -91,7 +92,7 @@ class ConfigBuilder:
             self._record_event(pod, "Warning", "MountPropagationLimited", message)
         return limited
 
-    def pull_secrets(self, pod: Object) -> list[Object]:
+    def pull_secrets(self, pod: v1.Pod) -> list[Object]:
         """Return the pod's image pull secrets that exist.
 
         Missing ones cause only a warning, since the pull may work without them.

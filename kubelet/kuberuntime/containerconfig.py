@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet import hugepages, sysctls
 from minik8s.kubelet.container import dns as pod_dns
 from minik8s.kubelet.container import labels, spec
@@ -41,13 +41,15 @@ class NodeSettings:
     pids_limit: int = 0  # per pod; 0 means unlimited
     seccomp_default: bool = True
     cpus: Callable[[str, str], str] | None = None  # (pod UID, container name) -> cpuset, under the static policy
-    cdi_devices: Callable[[Object, Object], list[str]] = lambda pod, container: []  # from the pod's resource claims
+    cdi_devices: Callable[[v1.Pod, v1.Container], list[str]] = (
+        lambda pod, container: []
+    )  # from the pod's resource claims
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
     limit_propagation: Callable[[Mount], Mount] = lambda mount: mount  # to what the runtime would accept
     grants_network_rights: bool = True  # the capabilities of a hostNetwork pod apply to the node's network
 
 
-def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxConfig:
+def sandbox_config(pod: v1.Pod, node: NodeSettings, attempt: int) -> PodSandboxConfig:
     """Build the CRI configuration of a pod's sandbox. ``attempt`` counts the pod's earlier sandboxes."""
     meta = pod["metadata"]
     pod_spec = pod["spec"]
@@ -80,7 +82,7 @@ def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxC
     return config
 
 
-def port_mappings(pod: Object) -> list[PortMapping]:
+def port_mappings(pod: v1.Pod) -> list[PortMapping]:
     """Return the pod's host port mappings. A pod on the host network needs none."""
     if spec.is_host_network(pod):
         return []
@@ -96,8 +98,8 @@ def port_mappings(pod: Object) -> list[PortMapping]:
 
 
 def container_config(
-    pod: Object,
-    container: Object,
+    pod: v1.Pod,
+    container: v1.Container,
     node: NodeSettings,
     *,
     image: Image,
@@ -143,7 +145,7 @@ def container_config(
     )
 
 
-def target(pod: Object, container: Object, observed: ObservedPod) -> str:
+def target(pod: v1.Pod, container: v1.Container, observed: ObservedPod) -> str:
     """Return the ID of the container whose PID namespace an ephemeral container joins (``kubectl debug --target``).
 
     Returns "" without a target or when the PID namespace is shared anyway. Raises ContainerFailure if the target

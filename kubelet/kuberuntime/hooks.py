@@ -2,7 +2,7 @@
 
 import asyncio
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import MINOR
 from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.kubelet.cri.api import RuntimeService
@@ -24,12 +24,14 @@ class HandlerRunner:
         self._runtime = runtime
         self._cache = cache
 
-    async def run(self, handler: Object, uid: str, container: Object, container_id: str) -> None:
+    async def run(self, handler: v1.LifecycleHandler, uid: str, container: v1.Container, container_id: str) -> None:
         """Run one hook of a container in pod ``uid``. Raises HookFailed. The caller must apply a timeout."""
         await _run(self._runtime, handler, container, container_id, self._cache.ips(uid)[0])
 
 
-async def _run(runtime: RuntimeService, handler: Object, container: Object, container_id: str, pod_ip: str) -> None:
+async def _run(
+    runtime: RuntimeService, handler: v1.LifecycleHandler, container: v1.Container, container_id: str, pod_ip: str
+) -> None:
     try:
         if "exec" in handler:
             command = handler["exec"].get("command") or []
@@ -46,7 +48,7 @@ async def _run(runtime: RuntimeService, handler: Object, container: Object, cont
         raise HookFailed(str(error)) from None
 
 
-async def _http_hook(action: Object, container: Object, pod_ip: str) -> None:
+async def _http_hook(action: v1.HTTPGetAction, container: v1.Container, pod_ip: str) -> None:
     """Send a lifecycle hook's request, and wait for the response, whatever its status. Raises HandlerError."""
     url, headers = handlers.http_target(action, container, pod_ip, user_agent=_USER_AGENT)
     try:

@@ -12,6 +12,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _nodeview
@@ -81,7 +82,7 @@ def _node_auths() -> dict[str, Any]:
     return {}
 
 
-def policy_of(container: Object) -> str:
+def policy_of(container: v1.Container) -> str:
     """Return a container's pull policy, applying the API server's default if it is unset."""
     if container.get("imagePullPolicy"):
         return container["imagePullPolicy"]
@@ -102,8 +103,8 @@ class ImageManager:
 
     async def ensure(
         self,
-        pod: Object,
-        container: Object,
+        pod: v1.Pod,
+        container: v1.Container,
         secrets: Iterable[Object],
         record_event: RecordContainerEvent,
         on_progress: OnProgress | None = None,

@@ -5,7 +5,7 @@ import logging
 from dataclasses import replace
 from functools import partial
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import dns, labels, spec
@@ -37,7 +37,7 @@ class SandboxFailure(Exception):
     """The pod's sandbox could not be created."""
 
 
-def _needs_network_rights(pod: Object) -> bool:
+def _needs_network_rights(pod: v1.Pod) -> bool:
     """Return whether a pod asks for privileges on the node's network, or for one of its low ports."""
     if not spec.is_host_network(pod):
         return False
@@ -73,7 +73,7 @@ class KubeRuntimeManager:
         self._stopper = stopper
         self._record_event = record_event
 
-    async def sync_pod(self, pod: Object, failed: dict[str, Failure], interruptible: Interruptible) -> float | None:
+    async def sync_pod(self, pod: v1.Pod, failed: dict[str, Failure], interruptible: Interruptible) -> float | None:
         """Compute and apply one round of the sandbox and container kills and starts that make the pod match its spec.
 
         Start failures are recorded in ``failed`` by container name. ``interruptible`` cancels slow steps if the pod
@@ -107,14 +107,14 @@ class KubeRuntimeManager:
             return None
         return await self._start(pod, actions, failed, interruptible)
 
-    async def _reset(self, pod: Object, containers: list[ContainerStatus]) -> None:
+    async def _reset(self, pod: v1.Pod, containers: list[ContainerStatus]) -> None:
         """Kill containers without a grace period or preStop hook, as upstream does, and remove them in order."""
         observed = replace(self._cache.pod(pod["metadata"]["uid"]), containers=containers)
         await self._stopper.stop_all(pod, observed, 0)
         await self._stopper.remove_containers(containers)
 
     async def _start(
-        self, pod: Object, actions: PodActions, failed: dict[str, Failure], interruptible: Interruptible
+        self, pod: v1.Pod, actions: PodActions, failed: dict[str, Failure], interruptible: Interruptible
     ) -> float | None:
         config = containerconfig.sandbox_config(pod, self._node, actions.attempt)
         config.dns_config, dns_warnings = dns.within_limits(config.dns_config)
@@ -150,7 +150,7 @@ class KubeRuntimeManager:
                 log.info("%s: container %s: %s: %s", spec.full_name(pod), name, failure.reason, failure)
         return min(retry_delays) if retry_delays else None
 
-    async def _create_sandbox(self, pod: Object, config: PodSandboxConfig) -> str:
+    async def _create_sandbox(self, pod: v1.Pod, config: PodSandboxConfig) -> str:
         try:
             await self._classes.check(pod)  # raises unless the pod's RuntimeClass can run here
             with tracehooks.span("RunPodSandbox", "", self._runtime.run_pod_sandbox, "client"):
@@ -163,7 +163,7 @@ class KubeRuntimeManager:
         await self._cache.refresh(sandbox_id)
         return sandbox_id
 
-    def _write_hosts(self, pod: Object) -> None:
+    def _write_hosts(self, pod: v1.Pod) -> None:
         if not self._node.layout.on_disk or not spec.has_managed_hosts_file(pod):
             return
         uid = pod["metadata"]["uid"]
@@ -176,14 +176,14 @@ class KubeRuntimeManager:
 
     # --- termination
 
-    async def stop_containers(self, pod: Object, grace: float) -> None:
+    async def stop_containers(self, pod: v1.Pod, grace: float) -> None:
         with tracehooks.span("Stop containers", "", self._stopper.stop_all, "client"):
             await self._stopper.stop_all(pod, self._cache.pod(pod["metadata"]["uid"]), grace)
 
-    async def stop_sandboxes(self, pod: Object) -> None:
+    async def stop_sandboxes(self, pod: v1.Pod) -> None:
         await self._stopper.stop_sandboxes(self._cache.pod(pod["metadata"]["uid"]))
 
-    async def remove(self, pod: Object) -> None:
+    async def remove(self, pod: v1.Pod) -> None:
         """Remove a deleted pod's containers, sandboxes, logs and back-off state."""
         meta = pod["metadata"]
         await self._stopper.remove(self._cache.pod(meta["uid"]))
@@ -192,7 +192,7 @@ class KubeRuntimeManager:
             await remove_logs(self._node.layout.pod_logs(meta["namespace"], meta["name"], meta["uid"]))
 
 
-def _host_network_hosts_file(pod: Object) -> str:
+def _host_network_hosts_file(pod: v1.Pod) -> str:
     """Return the node's /etc/hosts with the pod's ``hostAliases`` appended."""
     node_hosts = podfiles.of_host("/etc/hosts").encode(errors="replace").decode()
     aliases = ["\t".join([alias["ip"], *(alias.get("hostnames") or ())]) for alias in pod["spec"]["hostAliases"]]
@@ -200,7 +200,7 @@ def _host_network_hosts_file(pod: Object) -> str:
     return "\n".join([header, node_hosts, "# Entries added by HostAliases.", *aliases, ""])
 
 
-def _show_pull_progress(pod: Object, failed: dict[str, Failure], name: str, message: str) -> None:
+def _show_pull_progress(pod: v1.Pod, failed: dict[str, Failure], name: str, message: str) -> None:
     """Show an image pull's progress as the waiting message of the container ``name``; an empty one clears it.
 
     The message goes into ``failed``, from which the status is built.

@@ -3,7 +3,7 @@
 There is one runtime, so a pod that asks for another, such as a stronger sandbox, does not run.
 """
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.cri.api import RuntimeServiceError
 
@@ -17,7 +17,7 @@ class RuntimeClasses:
     def __init__(self, client: Client) -> None:
         self._api = client.resource("node.k8s.io/v1", "runtimeclasses")
 
-    async def check(self, pod: Object) -> None:
+    async def check(self, pod: v1.Pod) -> None:
         """Raise RuntimeServiceError, with containerd's message, if the pod's RuntimeClass is unsupported or cannot be
         read.
         """

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.formats.duration import format_seconds
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
@@ -54,8 +54,8 @@ class ContainerStarter:
 
     async def start(
         self,
-        pod: Object,
-        container: Object,
+        pod: v1.Pod,
+        container: v1.Container,
         sandbox_id: str,
         sandbox_config: PodSandboxConfig,
         interruptible: Interruptible,
@@ -124,8 +124,8 @@ class ContainerStarter:
 
     def _check_backoff(
         self,
-        pod: Object,
-        container: Object,
+        pod: v1.Pod,
+        container: v1.Container,
         previous: ContainerStatus | None,
         record_event: Callable[[str, str, str], None],
     ) -> None:
@@ -152,8 +152,8 @@ class ContainerStarter:
 
     async def _run_post_start_hook(
         self,
-        pod: Object,
-        container: Object,
+        pod: v1.Pod,
+        container: v1.Container,
         container_id: str,
         record_event: Callable[[str, str, str], None],
         interruptible: Interruptible,
@@ -171,7 +171,7 @@ class ContainerStarter:
             raise ContainerFailure(failures.POST_START, f"PostStartHook failed: {error}") from None
 
 
-def _next_restart_count(pod: Object, container: Object, previous: ContainerStatus | None) -> int:
+def _next_restart_count(pod: v1.Pod, container: v1.Container, previous: ContainerStatus | None) -> int:
     """Return the restart count for the container instance that is about to be created.
 
     ``previous`` is the runtime's latest instance of this container. If there is none, the count comes from the pod's

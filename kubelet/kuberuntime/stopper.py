@@ -8,7 +8,7 @@ from pathlib import Path
 
 import orjson
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _loglinks
 from minik8s.kubelet.container import labels, spec
@@ -38,7 +38,7 @@ class ContainerStopper:
         self._layout = layout
         self._record_event = record_event
 
-    async def kill(self, pod: Object, kill: ContainerToKill) -> None:
+    async def kill(self, pod: v1.Pod, kill: ContainerToKill) -> None:
         """Stop one container, within the failed probe's grace period if it sets one, and otherwise the pod's."""
         grace = float(spec.termination_grace(pod))
         container = spec.container_named(pod, kill.name)
@@ -47,7 +47,7 @@ class ContainerStopper:
             grace = float(probe_grace) if probe_grace is not None else grace
         await self._stop(pod, kill.container, grace, kill.message)
 
-    async def stop_all(self, pod: Object | None, observed: ObservedPod, grace: float) -> None:
+    async def stop_all(self, pod: v1.Pod | None, observed: ObservedPod, grace: float) -> None:
         """Stop every running container within one shared grace period. ``pod`` is None for an orphan.
 
         As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits:
@@ -71,7 +71,7 @@ class ContainerStopper:
 
     async def _stop(
         self,
-        pod: Object | None,
+        pod: v1.Pod | None,
         container: ContainerStatus,
         grace: float,
         message: str = "",
@@ -95,7 +95,7 @@ class ContainerStopper:
         await self._cache.refresh(container.pod_sandbox_id, container.id)
 
     async def _pre_stop(
-        self, pod: Object | None, container: ContainerStatus, container_spec: Object | None, grace: float
+        self, pod: v1.Pod | None, container: ContainerStatus, container_spec: v1.Container | None, grace: float
     ) -> None:
         """Run the container's preStop hook, for at most ``grace`` seconds.
 
@@ -153,7 +153,7 @@ class ContainerStopper:
         ended = [c for c in self._cache.pod(uid).containers_named(name) if c.state is ContainerState.EXITED]
         await self.remove_containers(ended[1:])
 
-    def drop_old_logs(self, pod: Object, name: str) -> None:
+    def drop_old_logs(self, pod: v1.Pod, name: str) -> None:
         """Delete the log files of the container ``name`` except those of its last two instances.
 
         A log is normally deleted with its container; this covers instances that the runtime no longer has, as after

@@ -4,10 +4,11 @@ No API server has seen these pods, so its rules are applied here.
 """
 
 import hashlib
+from typing import cast
 
 import orjson
 
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import default_pod
@@ -29,7 +30,7 @@ class ManifestError(Exception):
     """The manifest does not describe a valid static pod."""
 
 
-def pods_of(text: bytes, source: str, location: str, node: str, now: str) -> list[Object]:
+def pods_of(text: bytes, source: str, location: str, node: str, now: str) -> list[v1.Pod]:
     """Decode a manifest into defaulted and validated static pods for the node named ``node``. Raises ManifestError.
 
     ``source`` is ``file`` or ``http``, and ``location`` is the manifest's path or URL. ``now`` becomes the
@@ -57,7 +58,7 @@ def _items(value: Object) -> list[Object]:
     return items
 
 
-def _static_pod(value: Object, source: str, location: str, node: str, now: str) -> Object:
+def _static_pod(value: Object, source: str, location: str, node: str, now: str) -> v1.Pod:
     """Turn one decoded manifest into this node's static pod, with a UID, defaults and a Pending status."""
     resource = by_kind("v1", "Pod")
     assert resource is not None, "Pod is a built-in kind"
@@ -89,7 +90,7 @@ def _static_pod(value: Object, source: str, location: str, node: str, now: str) 
     _validate(pod)
     scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None, "lastTransitionTime": now}
     pod["status"] = {"phase": "Pending", "qosClass": qos_class(pod["spec"]), "conditions": [scheduled]}
-    return pod
+    return cast(v1.Pod, pod)  # it has been validated
 
 
 def _validate(pod: Object) -> None:

@@ -3,9 +3,8 @@
 import asyncio
 from collections.abc import Callable
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient import Client, Controller, Informer
+from minik8s.apimachinery import meta, v1
+from minik8s.kubeclient import Client, Controller, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubelet.container.spec import is_mirror
 from minik8s.kubelet.manifests.staticpods import StaticPods
@@ -27,12 +26,12 @@ class MirrorPodController:
     def __init__(
         self,
         client: Client,
-        pods: Informer,
+        pods: Informer[v1.Pod],
         static: StaticPods,
         status_manager: StatusManager,
-        node: Callable[[], Object],
+        node: Callable[[], v1.Node],
     ) -> None:
-        self._api = client.resource("v1", "pods")
+        self._api: ResourceClient[v1.Pod] = client.resource("v1", "pods")
         self._pods = pods
         self._static = static
         self._status_manager = status_manager
@@ -51,7 +50,7 @@ class MirrorPodController:
         await self._pods.wait_synced()
         await self._loop.run()
 
-    def _enqueue_mirror_pod(self, pod: Object) -> None:
+    def _enqueue_mirror_pod(self, pod: v1.Pod) -> None:
         if is_mirror(pod):
             self._loop.queue.add(key_of(pod))
 
@@ -75,12 +74,19 @@ class MirrorPodController:
             self._status_manager.set_mirror_pod(pod, mirror)
 
 
-def _is_mirror_of(mirror: Object, pod: Object) -> bool:
+def _is_mirror_of(mirror: v1.Pod, pod: v1.Pod) -> bool:
     return meta.annotations(mirror).get(MIRROR) == meta.uid(pod)
 
 
-def _mirror_of(pod: Object, node: Object) -> Object:
-    metadata = {name: value for name, value in pod["metadata"].items() if name != "uid"}
-    owner = {"apiVersion": "v1", "kind": "Node", "name": meta.name(node), "uid": meta.uid(node), "controller": True}
+def _mirror_of(pod: v1.Pod, node: v1.Node) -> v1.Pod:
+    metadata = pod["metadata"].copy()
+    metadata.pop("uid", None)
+    owner: v1.OwnerReference = {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "name": meta.name(node),
+        "uid": meta.uid(node),
+        "controller": True,
+    }
     annotations = {**metadata["annotations"], MIRROR: meta.uid(pod)}
     return {**pod, "metadata": {**metadata, "annotations": annotations, "ownerReferences": [owner]}}

@@ -10,7 +10,8 @@ import logging
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
-from minik8s.apimachinery.meta import Object, now_rfc3339
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import now_rfc3339
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet.inotify import SETTLED, Watcher
@@ -31,10 +32,10 @@ class StaticPods:
             self._loops["file"] = self._follow_path
         if options.manifest_url:
             self._loops["http"] = self._follow_url
-        self._pods_by_source: dict[str, dict[str, Object]] = {}  # source -> key -> pod
-        self._active: dict[str, Object] = {}  # running and terminating pods
+        self._pods_by_source: dict[str, dict[str, v1.Pod]] = {}  # source -> key -> pod
+        self._active: dict[str, v1.Pod] = {}  # running and terminating pods
         self._terminating: set[str] = set()
-        self._handlers: list[tuple[AddHandler | None, DeleteHandler | None]] = []
+        self._handlers: list[tuple[AddHandler[v1.Pod] | None, DeleteHandler[v1.Pod] | None]] = []
         self._synced = asyncio.Event()
         if not self._loops:
             self._synced.set()
@@ -42,19 +43,22 @@ class StaticPods:
 
     # --- informer interface
 
-    def list(self) -> list[Object]:
+    def list(self) -> list[v1.Pod]:
         return [*self._active.values()]
 
-    def get(self, key: str) -> Object | None:
+    def get(self, key: str) -> v1.Pod | None:
         """Return the running or terminating static pod with this ``namespace/name`` key."""
         return self._active.get(key)
 
-    def has(self, pod: Object) -> bool:
+    def has(self, pod: v1.Pod) -> bool:
         active = self._active.get(key_of(pod))
         return active is not None and active["metadata"]["uid"] == pod["metadata"]["uid"]
 
     def on(
-        self, add: AddHandler | None = None, update: UpdateHandler | None = None, delete: DeleteHandler | None = None
+        self,
+        add: AddHandler[v1.Pod] | None = None,
+        update: UpdateHandler[v1.Pod] | None = None,
+        delete: DeleteHandler[v1.Pod] | None = None,
     ) -> None:
         """Register handlers. ``update`` is never called, because a changed manifest is a new pod."""
         self._handlers.append((add, delete))
@@ -65,7 +69,7 @@ class StaticPods:
 
     # --- adding and removing pods
 
-    def gone(self, pod: Object) -> None:
+    def gone(self, pod: v1.Pod) -> None:
         """Record that a terminating static pod has been fully cleaned up, so that its replacement can start.
 
         Does nothing for any other pod.
@@ -84,7 +88,7 @@ class StaticPods:
 
         ``texts`` maps each path or URL to its content. Invalid manifests are logged and skipped.
         """
-        pods_by_key: dict[str, Object] = {}
+        pods_by_key: dict[str, v1.Pod] = {}
         for origin, text in texts.items():
             from minik8s.kubelet.manifests import manifest  # loads the API schemas, so only on demand
 

@@ -5,9 +5,8 @@
 
 import logging
 from ipaddress import ip_network
-from typing import Any
 
-from minik8s.apimachinery import podnetworks
+from minik8s.apimachinery import podnetworks, v1
 from minik8s.apimachinery.addresses import address, by_family
 from minik8s.componentbase.linux.rtnetlink import Address, Network, Route, Rtnetlink
 from minik8s.kubelet.network.masquerade import Masquerade
@@ -19,14 +18,14 @@ PROTOCOL = 98  # the route protocol number that marks our routes; unassigned in 
 _masquerades = {version: Masquerade(version) for version in (4, 6)}
 
 
-def internal_ip(node: dict[str, Any], version: int = 4) -> Address | None:
+def internal_ip(node: v1.Node, version: int = 4) -> Address | None:
     addresses = (node.get("status") or {}).get("addresses") or ()
     ips = (address(a.get("address"), version) for a in addresses if a.get("type") == "InternalIP")
     return next((ip for ip in ips if ip is not None), None)
 
 
 def gateways(
-    nodes: list[dict[str, Any]], networks: dict[str, Network], cluster: Network | None = None
+    nodes: list[v1.Node], networks: dict[str, Network], cluster: Network | None = None
 ) -> dict[Network, Address]:
     """Return the next hop for each node's pods, as podCIDR -> the node's InternalIP.
 
@@ -62,7 +61,7 @@ def changes(
     return to_add, to_delete
 
 
-async def sync(nodes: list[dict[str, Any]], *, node_name: str, cluster_cidr: str = "", prune: bool = True) -> None:
+async def sync(nodes: list[v1.Node], *, node_name: str, cluster_cidr: str = "", prune: bool = True) -> None:
     """Update this network namespace's routes to the other nodes' pods. A node that is not on-link gets no route.
 
     Without ``prune``, no route is deleted. Needs CAP_NET_ADMIN, so call it only when pods have their own network
@@ -72,7 +71,7 @@ async def sync(nodes: list[dict[str, Any]], *, node_name: str, cluster_cidr: str
         await _sync(nodes, node_name, cidr, version, prune)
 
 
-async def _sync(nodes: list[dict[str, Any]], node_name: str, cluster_cidr: str, version: int, prune: bool) -> None:
+async def _sync(nodes: list[v1.Node], node_name: str, cluster_cidr: str, version: int, prune: bool) -> None:
     cluster = ip_network(cluster_cidr) if cluster_cidr else None
     # Each node's podCIDR, by name. Of two that overlap, ours wins, or else that of the older Node.
     networks = podnetworks.granted(nodes, cluster, node_name, family=version)

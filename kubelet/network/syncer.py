@@ -7,11 +7,10 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from minik8s.apimachinery import hollow
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import hollow, v1
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase.process import first_failure
-from minik8s.kubeclient import ApiError, Client, Config, Informer, TransportError
+from minik8s.kubeclient import ApiError, Client, Config, Informer, ResourceClient, TransportError
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet.network import routes
 
@@ -34,7 +33,7 @@ class RouteSyncer:
     def __init__(
         self,
         client: Client,
-        own_node: Informer,
+        own_node: Informer[v1.Node],
         record_event: Callable[[str, str, str], None],
         *,
         node_name: str,
@@ -60,21 +59,21 @@ class RouteSyncer:
 
     async def _follow(self, client: Client) -> None:
         # Hollow nodes need no routes, and there may be thousands.
-        api = client.resource("v1", "nodes")
-        nodes = Informer(api, label_selector=f"!{hollow.LABEL}", transform=without_managed_fields)
+        api: ResourceClient[v1.Node] = client.resource("v1", "nodes")
+        nodes: Informer[v1.Node] = Informer(api, label_selector=f"!{hollow.LABEL}", transform=without_managed_fields)
         nodes.on(self._node_changed, self._node_updated, self._node_changed)
         await first_failure(nodes.run(), self._sync_forever(nodes))
 
-    def _node_changed(self, node: Object) -> None:
+    def _node_changed(self, node: v1.Node) -> None:
         self._changed.set()
 
-    def _node_updated(self, old: Object, new: Object) -> None:
+    def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
         """Ignore heartbeats: a sync reads every Node."""
         old_addresses, new_addresses = [(node.get("status") or {}).get("addresses") for node in (old, new)]
         if old["spec"] != new["spec"] or old_addresses != new_addresses:
             self._changed.set()
 
-    async def _sync_forever(self, nodes: Informer) -> None:
+    async def _sync_forever(self, nodes: Informer[v1.Node]) -> None:
         while True:
             await self._changed.wait()
             self._changed.clear()

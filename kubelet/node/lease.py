@@ -4,10 +4,11 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from minik8s.apimachinery.meta import Object, now_micro
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import now_micro
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.retrylog import RetryLog
-from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 
 log = logging.getLogger(__name__)
 
@@ -27,10 +28,10 @@ class NodeLease:
     def __init__(self, client: Client, node_name: str, node_uid: Callable[[], str], *, duration: int = 0) -> None:
         self._duration = duration or DURATION
         self._period = duration / 4 if duration else RENEW_SECONDS
-        self._leases = client.resource("coordination.k8s.io/v1", "leases")
+        self._leases: ResourceClient[v1.Lease] = client.resource("coordination.k8s.io/v1", "leases")
         self._name = node_name
         self._node_uid = node_uid
-        self._lease: Object | None = None
+        self._lease: v1.Lease | None = None
         self.renewed = 0.0  # loop time
 
     async def run(self, phase: float | None = None) -> None:
@@ -70,11 +71,11 @@ class NodeLease:
         if [o["uid"] for o in owners] != [node_uid]:
             self._lease["metadata"]["ownerReferences"] = self._new_lease(node_uid)["metadata"]["ownerReferences"]
         spec = self._lease.setdefault("spec", {})
-        spec.update(holderIdentity=self._name, leaseDurationSeconds=self._duration, renewTime=now_micro())
+        spec.update({"holderIdentity": self._name, "leaseDurationSeconds": self._duration, "renewTime": now_micro()})
         self._lease = await self._leases.update(self._lease)
 
-    def _new_lease(self, node_uid: str) -> Object:
-        owner = {"apiVersion": "v1", "kind": "Node", "name": self._name, "uid": node_uid}
+    def _new_lease(self, node_uid: str) -> v1.Lease:
+        owner: v1.OwnerReference = {"apiVersion": "v1", "kind": "Node", "name": self._name, "uid": node_uid}
         return {
             "apiVersion": "coordination.k8s.io/v1",
             "kind": "Lease",

@@ -8,11 +8,11 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
 
-from minik8s.apimachinery import podnetworks
-from minik8s.apimachinery.meta import Object, now_rfc3339
+from minik8s.apimachinery import podnetworks, v1
+from minik8s.apimachinery.meta import ReadOnlyObject, annotations, labels, now_rfc3339
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.retrylog import RetryLog, describe
-from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.kubelet.cri.api import ImageService, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.node import status
@@ -37,7 +37,7 @@ _CONDITION_EVENTS = {
     ("PIDPressure", "False"): "NodeHasSufficientPID",
 }
 
-_OnAdopt = Callable[[Object], Awaitable[None]]
+_OnAdopt = Callable[[v1.Node], Awaitable[None]]
 
 
 class NodeRegistration:
@@ -62,7 +62,7 @@ class NodeRegistration:
         on_network_ready: Callable[[], None] = lambda: None,
         volumes_in_use: Callable[[], list[str]] = list,
     ) -> None:
-        self._nodes = client.resource("v1", "nodes")
+        self._nodes: ResourceClient[v1.Node] = client.resource("v1", "nodes")
         self._options = options
         self._machine = machine
         self._runtime = runtime
@@ -79,7 +79,7 @@ class NodeRegistration:
         self.volumes_in_use = volumes_in_use
 
     @property
-    def node(self) -> Object:
+    def node(self) -> v1.Node:
         return self._state.node
 
     @property
@@ -92,7 +92,7 @@ class NodeRegistration:
 
     # --- registering --------------------------------------------------------------------------------------------
 
-    async def register(self, on_adopt: _OnAdopt | None = None) -> Object:
+    async def register(self, on_adopt: _OnAdopt | None = None) -> v1.Node:
         """Create the Node, or adopt the one that an earlier kubelet registered. Retries until it succeeds.
 
         ``on_adopt(node)`` is awaited before the status of an existing Node is reported.
@@ -111,7 +111,7 @@ class NodeRegistration:
                 retries.failed("node not registered yet", error)
                 await asyncio.sleep(next(delays))
 
-    async def _register(self, on_adopt: _OnAdopt | None) -> Object:
+    async def _register(self, on_adopt: _OnAdopt | None) -> v1.Node:
         """Create the Node. If it exists, patch in our labels, annotations and status instead."""
         name = self._options.node_name
         initial = await self._initial_node()
@@ -126,9 +126,9 @@ class NodeRegistration:
         if on_adopt is not None:
             await on_adopt(node)
         patch = {}
-        for field in ("labels", "annotations"):
-            desired = initial["metadata"][field]
-            existing = node["metadata"].get(field) or {}
+        for field, read in (("labels", labels), ("annotations", annotations)):
+            desired = read(initial)
+            existing = read(node)
             if missing := {key: value for key, value in desired.items() if existing.get(key) != value}:
                 patch[field] = missing
         if patch:
@@ -143,9 +143,9 @@ class NodeRegistration:
             return False
         return True
 
-    async def _initial_node(self) -> Object:
+    async def _initial_node(self) -> v1.Node:
         options = self._options
-        node: Object = {
+        node: v1.Node = {
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {
@@ -159,7 +159,7 @@ class NodeRegistration:
             node["metadata"]["annotations"][podnetworks.HAS_CREDENTIAL] = "true"
         if options.pod_cidr:
             networks = options.pod_cidr.split(",")
-            node["spec"].update(podCIDR=networks[0], podCIDRs=networks)
+            node["spec"].update({"podCIDR": networks[0], "podCIDRs": networks})
         if options.taints:
             node["spec"]["taints"] = options.taints
         node["status"] = await self._status(node)
@@ -167,7 +167,7 @@ class NodeRegistration:
 
     # --- the status ---------------------------------------------------------------------------------------------
 
-    async def _status(self, node: Object) -> Object:
+    async def _status(self, node: v1.Node) -> v1.NodeStatus:
         """Compute the Node's full status, keeping the fields and extended resources that others have written."""
         options = self._options
         old = node.get("status") or {}
@@ -215,9 +215,9 @@ class NodeRegistration:
             self.on_network_ready()
         return problems
 
-    async def _patch_status(self, node: Object, new: Object) -> Object:
+    async def _patch_status(self, node: v1.Node, new: ReadOnlyObject) -> v1.Node:
         """Patch the changed fields of the Node's status; conditions are merged by type."""
-        old = node.get("status") or {}
+        old: ReadOnlyObject = node.get("status") or {}
         patch = {key: value for key, value in new.items() if old.get(key) != value}
         self._sent_at = asyncio.get_running_loop().time()
         if not patch:
@@ -239,7 +239,7 @@ class NodeRegistration:
         """Request a status update now, ahead of the next period."""
         self._state.request_update()
 
-    def seen(self, node: Object) -> None:
+    def seen(self, node: v1.Node) -> None:
         """Store the informer's copy of the Node, which others also change (podCIDR, taints, labels)."""
         self._state.node = node
 
@@ -273,7 +273,7 @@ class NodeRegistration:
         self._record_condition_events(old, new)
         self._state.node = await self._patch_status(node, new)
 
-    def _record_condition_events(self, old: Object, new: Object) -> None:
+    def _record_condition_events(self, old: ReadOnlyObject, new: ReadOnlyObject) -> None:
         before = {c["type"]: c["status"] for c in old.get("conditions") or []}
         name = self._options.node_name
         for condition in new["conditions"]:

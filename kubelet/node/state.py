@@ -2,8 +2,9 @@
 
 import asyncio
 from dataclasses import dataclass, field
+from typing import cast
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.cri.api import RuntimeFeatures
 
 
@@ -12,13 +13,13 @@ class NodeState:
     """The latest Node object and the runtime's state. It has no dependencies, so it is built before the managers."""
 
     #: Empty until the node is registered.
-    node: Object = field(default_factory=dict)
+    node: v1.Node = field(default_factory=lambda: cast(v1.Node, {}))
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
     #: Empty when the pod network is ready.
     network_error: str = "container runtime network not ready: the runtime has not been queried yet"
     update_requested: asyncio.Event = field(default_factory=asyncio.Event)
 
-    def get_node(self) -> Object:
+    def get_node(self) -> v1.Node:
         return self.node
 
     def get_network_error(self) -> str:

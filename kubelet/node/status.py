@@ -6,8 +6,8 @@ Upstream: ``pkg/kubelet/nodestatus``.
 from collections.abc import Collection
 from typing import Any
 
-from minik8s.apimachinery import quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import quantity, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.release import BUILD
 from minik8s.apimachinery.resourcequota import is_extended
 from minik8s.kubelet import hugepages
@@ -57,7 +57,7 @@ def capacity(machine: MachineInfo, max_pods: int) -> dict[str, str]:
     }
 
 
-def extended(old: Object) -> dict[str, str]:
+def extended(old: ReadOnlyObject) -> dict[str, str]:
     """Return the extended resources (``example.com/dongle``) that others have added to the node's capacity."""
     return {name: value for name, value in (old.get("capacity") or {}).items() if is_extended(name)}
 
@@ -74,11 +74,12 @@ def allocatable(machine: MachineInfo, max_pods: int) -> dict[str, str]:
     return amounts
 
 
-def addresses(name: str, ips: list[str]) -> list[Object]:
-    return [*({"type": "InternalIP", "address": ip} for ip in ips), {"type": "Hostname", "address": name}]
+def addresses(name: str, ips: list[str]) -> list[v1.NodeAddress]:
+    internal: list[v1.NodeAddress] = [{"type": "InternalIP", "address": ip} for ip in ips]
+    return [*internal, {"type": "Hostname", "address": name}]
 
 
-def node_info(machine: MachineInfo, runtime: tuple[str, str]) -> Object:
+def node_info(machine: MachineInfo, runtime: tuple[str, str]) -> v1.NodeSystemInfo:
     return {
         "machineID": machine.machine_id,
         "systemUUID": machine.system_uuid,
@@ -93,33 +94,33 @@ def node_info(machine: MachineInfo, runtime: tuple[str, str]) -> Object:
     }
 
 
-def features(runtime: tuple[str, str], supported: RuntimeFeatures | None = None) -> Object:
+def features(runtime: tuple[str, str], supported: RuntimeFeatures | None = None) -> v1.NodeFeatures:
     """Return the Node's ``status.features``: the optional CRI features that the runtime supports."""
     is_reported = supported is not None and supported.supplemental_groups_policy
     return {"supplementalGroupsPolicy": is_reported or runtime[0] == "native"}
 
 
-def runtime_handlers(supported: RuntimeFeatures) -> list[Object]:
+def runtime_handlers(supported: RuntimeFeatures) -> list[v1.NodeRuntimeHandler]:
     """Return the Node's ``status.runtimeHandlers``: the handler names that a RuntimeClass may use.
 
     They all select the same runtime, so each lists the same ``supported`` features.
     """
-    features = {
+    features: v1.NodeRuntimeHandlerFeatures = {
         "recursiveReadOnlyMounts": supported.recursive_read_only_mounts,
         "userNamespaces": supported.user_namespaces,
     }
     return [{"name": name, "features": features} for name in HANDLERS]
 
 
-def images(stored: list[Any]) -> list[Object]:
+def images(stored: list[Any]) -> list[v1.ContainerImage]:
     """Return the Node's ``status.images``, largest first, for the scheduler's ImageLocality plugin."""
     largest = sorted(stored, key=lambda image: image.size, reverse=True)[:_MAX_IMAGES]
     return [{"names": [*i.repo_digests, *i.repo_tags], "sizeBytes": i.size} for i in largest if i.repo_tags]
 
 
-def pressures(pressed: Collection[str]) -> list[Object]:
+def pressures(pressed: Collection[str]) -> list[v1.Condition]:
     """Build the MemoryPressure, DiskPressure and PIDPressure conditions; those in ``pressed`` are true."""
-    conditions = []
+    conditions: list[v1.Condition] = []
     for type_, (bad, good) in _PRESSURES.items():
         reason, message = bad if type_ in pressed else good
         status = "True" if type_ in pressed else "False"
@@ -127,14 +128,14 @@ def pressures(pressed: Collection[str]) -> list[Object]:
     return conditions
 
 
-def ready(problems: list[str]) -> Object:
+def ready(problems: list[str]) -> v1.Condition:
     if problems:
         message = f"[{', '.join(problems)}]" if len(problems) > 1 else problems[0]
         return {"type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": message}
     return {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "kubelet is posting ready status"}
 
 
-def with_conditions(old: list[Object], new: list[Object], now: str) -> list[Object]:
+def with_conditions(old: list[v1.Condition], new: list[v1.Condition], now: str) -> list[v1.Condition]:
     """Merge ``new`` conditions into ``old``, setting heartbeat and transition times and keeping other writers'
     conditions.
     """
@@ -149,10 +150,10 @@ def with_conditions(old: list[Object], new: list[Object], now: str) -> list[Obje
     return merged
 
 
-def changed(old: Object, new: Object) -> bool:
+def changed(old: ReadOnlyObject, new: ReadOnlyObject) -> bool:
     """Return whether two statuses differ in more than their heartbeat times."""
 
-    def without_heartbeats(status: Object) -> Object:
+    def without_heartbeats(status: ReadOnlyObject) -> ReadOnlyObject:
         conditions = [{k: v for k, v in c.items() if k != "lastHeartbeatTime"} for c in status.get("conditions") or []]
         return {**status, "conditions": conditions}
 

@@ -6,8 +6,7 @@ Imported by the first traced pod. A milestone is a span without duration, whose 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple, cast
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.componentbase.tracing.spans import Span
 from minik8s.componentbase.world import current_world
 
@@ -29,7 +28,7 @@ class _Milestone(NamedTuple):
 class Milestones:
     """Adds the changes in one pod's status to the trace of its latest traced sync."""
 
-    def __init__(self, pod: Object) -> None:
+    def __init__(self, pod: v1.Pod) -> None:
         self._seen = set(_reached(pod, pod.get("status") or {}, terminating=False))
         self._span: Span | None = None
         self._until: float | None = None
@@ -39,7 +38,7 @@ class Milestones:
         self._span = cast(Span, span)
         self._until = None
 
-    def record(self, pod: Object, status: Object, *, terminating: bool) -> bool:
+    def record(self, pod: v1.Pod, status: v1.PodStatus, *, terminating: bool) -> bool:
         """Record the milestones that are new in ``status``. Return False once the trace no longer follows the pod."""
         now = current_world().monotonic()
         if self._span is None or self._span.expired or meta.is_deleting(pod):
@@ -58,11 +57,11 @@ class Milestones:
         return True
 
 
-def _is_ready(status: Object) -> bool:
+def _is_ready(status: v1.PodStatus) -> bool:
     return meta.condition_is_true({"status": status}, "Ready")
 
 
-def _reached(pod: Object, status: Object, *, terminating: bool) -> Iterator[_Milestone]:
+def _reached(pod: v1.Pod, status: v1.PodStatus, *, terminating: bool) -> Iterator[_Milestone]:
     """Yield every milestone that ``status`` shows, new or not."""
     init_containers = pod["spec"].get("initContainers") or ()
     sidecars = {container["name"] for container in init_containers if container.get("restartPolicy") == "Always"}

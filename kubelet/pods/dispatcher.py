@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from minik8s.apimachinery.meta import Object, condition_is_true
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import condition_is_true
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
@@ -17,9 +18,11 @@ from minik8s.kubelet.status.manager import StatusManager
 class PodSource(Protocol):
     """A source of pods: the API server's informer, or the static pods."""
 
-    def list(self) -> list[Object]: ...
+    def list(self) -> list[v1.Pod]: ...
 
-    def on(self, *, add: AddHandler, update: UpdateHandler, delete: DeleteHandler) -> object: ...
+    def on(
+        self, *, add: AddHandler[v1.Pod], update: UpdateHandler[v1.Pod], delete: DeleteHandler[v1.Pod]
+    ) -> object: ...
 
 
 class PodDispatcher:
@@ -33,10 +36,10 @@ class PodDispatcher:
         self,
         workers: PodWorkers,
         status_manager: StatusManager,
-        make_worker: Callable[[Object, Callable[[PodWorker], None]], PodWorker],
-        admit: Callable[[Object, list[Object]], Rejection | None],
+        make_worker: Callable[[v1.Pod, Callable[[PodWorker], None]], PodWorker],
+        admit: Callable[[v1.Pod, list[v1.Pod]], Rejection | None],
         record_event: RecordEvent,
-        on_gone: Callable[[Object], None],
+        on_gone: Callable[[v1.Pod], None],
     ) -> None:
         self._workers = workers
         self._status_manager = status_manager
@@ -54,11 +57,11 @@ class PodDispatcher:
             self._add(pod)
         pods.on(add=self._on_add, update=self._on_update, delete=self._on_delete)
 
-    def _on_add(self, pod: Object) -> None:
+    def _on_add(self, pod: v1.Pod) -> None:
         if pod["metadata"]["uid"] not in self._workers.uids:
             self._add(pod)
 
-    def _add(self, pod: Object) -> None:
+    def _add(self, pod: v1.Pod) -> None:
         if spec.is_mirror(pod):  # only the API's copy of a static pod, which has its own worker
             return
         active = self._workers.active_pods()
@@ -72,7 +75,7 @@ class PodDispatcher:
             self._record_event(pod, "Warning", reason, message)
             worker.reject(reason, f"Pod was rejected: {message}")
 
-    def _on_update(self, old: Object, pod: Object) -> None:
+    def _on_update(self, old: v1.Pod, pod: v1.Pod) -> None:
         worker = self._workers.get(pod["metadata"]["uid"])
         if worker is None:
             self._add(pod)
@@ -83,7 +86,7 @@ class PodDispatcher:
             if self._is_readiness_overwritten(old, pod):
                 worker.wake()
 
-    def _is_readiness_overwritten(self, old: Object, pod: Object) -> bool:
+    def _is_readiness_overwritten(self, old: v1.Pod, pod: v1.Pod) -> bool:
         """Return whether an update changed the Ready condition away from the value that this kubelet reported.
 
         The node controller does so on an unreachable node.
@@ -92,7 +95,7 @@ class PodDispatcher:
         was_ready = condition_is_true(old, "Ready")
         return condition_is_true(reported, "Ready") == was_ready and condition_is_true(pod, "Ready") != was_ready
 
-    def _on_delete(self, pod: Object) -> None:
+    def _on_delete(self, pod: v1.Pod) -> None:
         worker = self._workers.get(pod["metadata"]["uid"])
         if worker is not None:
             worker.pod = pod
@@ -104,10 +107,10 @@ class PodDispatcher:
             self._on_gone(worker.pod)
 
 
-def _needs_sync(old: Object, new: Object) -> bool:
+def _needs_sync(old: v1.Pod, new: v1.Pod) -> bool:
     """Return whether a pod update changes anything that its worker acts on. The kubelet's own status patch does not."""
 
-    def synced_fields(pod: Object) -> tuple[Any, ...]:
+    def synced_fields(pod: v1.Pod) -> tuple[Any, ...]:
         meta = pod["metadata"]
         status = pod.get("status") or {}
         foreign_conditions = [c for c in conditions.foreign(status) if c["type"] != "PodScheduled"]

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.pods.worker import PodWorker, Stage
 from minik8s.kubelet.status.manager import StatusManager
@@ -29,14 +29,14 @@ class PodWorkers:
     def remove(self, uid: str) -> None:
         del self._workers[uid]
 
-    def active_pods(self) -> list[Object]:
+    def active_pods(self) -> list[v1.Pod]:
         """Return the pods that admission counts against the node.
 
         As upstream, a force-deleted pod is left out while it terminates: the scheduler has reused its resources.
         """
         return [w.pod for w in self._workers.values() if w.holds_resources and not w.removed]
 
-    def fail(self, pod: Object, reason: str, message: str, grace: int) -> bool:
+    def fail(self, pod: v1.Pod, reason: str, message: str, grace: int) -> bool:
         """Fail a running pod and record an event. Its containers get at most ``grace`` seconds to stop.
 
         Return False if the pod was terminating already.
@@ -65,15 +65,15 @@ class PodWorkers:
         """Return the UIDs of the pods whose requests count against the node's resources."""
         return {uid for uid, worker in self._workers.items() if worker.holds_resources}
 
-    def pods(self) -> list[Object]:
+    def pods(self) -> list[v1.Pod]:
         """Return all pods, each with the latest status that this kubelet computed."""
-        pods = []
+        pods: list[v1.Pod] = []
         for worker in self._workers.values():
             status = self._status_manager.get(worker.uid)
             pods.append({**worker.pod, "status": status} if status is not None else worker.pod)
         return pods
 
-    def pod(self, namespace: str, name: str, uid: str = "") -> Object | None:
+    def pod(self, namespace: str, name: str, uid: str = "") -> v1.Pod | None:
         for pod in self.pods():
             meta = pod["metadata"]
             if meta["namespace"] == namespace and meta["name"] == name and uid in ("", meta["uid"]):

@@ -5,7 +5,7 @@ devices.
 from collections.abc import Callable
 from typing import Protocol
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import RuntimeServiceError
@@ -18,7 +18,7 @@ from minik8s.kubelet.volumes.manager import VolumeFailure, wait_for_references
 class _Volumes(Protocol):
     """The part of ``VolumeManager`` that sets up and tears down a pod's volumes."""
 
-    async def set_up(self, pod: Object) -> None: ...
+    async def set_up(self, pod: v1.Pod) -> None: ...
     def renewal_in(self, uid: str) -> float | None: ...
     async def tear_down(self, uid: str) -> None: ...
     async def remove_pod_directory(self, uid: str) -> None: ...
@@ -27,7 +27,7 @@ class _Volumes(Protocol):
 class _Devices(Protocol):
     """The part of ``DRAManager`` that prepares and releases a pod's devices."""
 
-    async def prepare(self, pod: Object) -> None: ...
+    async def prepare(self, pod: v1.Pod) -> None: ...
     async def release(self, uid: str) -> None: ...
 
 
@@ -48,11 +48,11 @@ class Prerequisites:
         self._network_problem = network_problem
         self._record_event = record_event
 
-    def watch(self, pod: Object) -> None:
+    def watch(self, pod: v1.Pod) -> None:
         """Start watching the ConfigMaps and Secrets that the pod refers to."""
         self._references.register(pod)
 
-    async def ensure(self, pod: Object, interruptible: Interruptible) -> bool:
+    async def ensure(self, pod: v1.Pod, interruptible: Interruptible) -> bool:
         """Set up the pod's volumes and devices; return False if the network is not ready.
 
         Raises VolumeFailure or DeviceFailure. Cheap when nothing has changed.

@@ -2,8 +2,7 @@
 
 from collections.abc import Callable, Mapping
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
@@ -45,7 +44,7 @@ class StatusReporter:
 
     def report(
         self,
-        pod: Object,
+        pod: v1.Pod,
         observed: ObservedPod,
         failures: Mapping[str, Failure],
         rejected: tuple[str, str] | None,
@@ -54,7 +53,7 @@ class StatusReporter:
         send: bool,
         await_sandbox: bool = False,
         was_initialized: bool = False,
-    ) -> Object:
+    ) -> v1.PodStatus:
         """Generate and return the pod's current status. With ``send``, also pass it to the status manager.
 
         ``failures`` maps container names to their last start failures. ``rejected`` is ``(reason, message)`` if the
@@ -63,7 +62,7 @@ class StatusReporter:
         container's exit and its phase arrive together.
         """
         last = self._status_manager.get(pod["metadata"]["uid"])
-        current_pod = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
+        current_pod: v1.Pod = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
         inputs = podstatus.Inputs(
             now=meta.now_rfc3339(),
             host_ips=self._host_ips,
@@ -83,11 +82,14 @@ class StatusReporter:
             phase = self._phase_to_send(current_pod, reported["phase"], observed)
             if phase == "Pending" and not rejected and _only_sidecars_run(pod, observed):
                 phase = "Running"  # the containers ended before a status could show them
-            withheld = () if phase == reported["phase"] else ("reason", "message")  # they explain the terminal phase
-            self._status_manager.set(pod, {k: v for k, v in reported.items() if k not in withheld} | {"phase": phase})
+            sent: v1.PodStatus = {**reported, "phase": phase}
+            if phase != reported["phase"]:  # these explain the terminal phase
+                sent.pop("reason", None)
+                sent.pop("message", None)
+            self._status_manager.set(pod, sent)
         return reported
 
-    def _phase_to_send(self, pod: Object, phase: str, observed: ObservedPod) -> str:
+    def _phase_to_send(self, pod: v1.Pod, phase: str, observed: ObservedPod) -> str:
         """Return the phase to send to the API server, given the computed ``phase``.
 
         Succeeded and Failed tell other components that the pod's resources are free. So they are replaced by the
@@ -99,7 +101,7 @@ class StatusReporter:
             return spec.phase(pod)
         return "Running" if self._has_devices(pod["metadata"]["uid"]) else phase
 
-    def started(self, pod: Object) -> str:
+    def started(self, pod: v1.Pod) -> str:
         """Return the pod's ``startTime`` in RFC 3339, or "" if none has been reported."""
         status = self._status_manager.get(pod["metadata"]["uid"]) or pod.get("status") or {}
         return status.get("startTime") or ""
@@ -108,7 +110,7 @@ class StatusReporter:
         """Return whether the pod's latest reported status has the Ready condition."""
         return meta.condition_is_true({"status": self._status_manager.get(uid) or {}}, "Ready")
 
-    def delete_pod(self, pod: Object) -> None:
+    def delete_pod(self, pod: v1.Pod) -> None:
         """Request the final deletion of a pod that has fully terminated."""
         self._status_manager.delete_pod(pod)
 
@@ -117,7 +119,7 @@ class StatusReporter:
         self._resizer.forget(uid)
 
 
-def _only_sidecars_run(pod: Object, observed: ObservedPod) -> bool:
+def _only_sidecars_run(pod: v1.Pod, observed: ObservedPod) -> bool:
     """Return whether all regular containers have exited while another container still runs."""
     latest = (observed.container(container["name"]) for container in spec.containers(pod))
     return bool(observed.running) and all(
@@ -125,7 +127,7 @@ def _only_sidecars_run(pod: Object, observed: ObservedPod) -> bool:
     )
 
 
-def _with_foreign(last: Object, server: Object) -> Object:
+def _with_foreign(last: v1.PodStatus, server: v1.PodStatus) -> v1.PodStatus:
     """Return the status ``last``, which this kubelet computed, updated with the conditions and fields that other
     components own (such as readiness gates and ``qosClass``) from ``server``, the status in the API server.
     """
@@ -135,9 +137,8 @@ def _with_foreign(last: Object, server: Object) -> Object:
         if c["type"] in conditions.OWN or c.get("reason") == conditions.BY_KUBELET
     ]
     types = {c["type"] for c in kubelet_conditions}
-    foreign: Object = {k: server[k] for k in _FOREIGN if k in server}
     return {
         **last,
-        **foreign,
+        **meta.pick(server, *_FOREIGN),
         "conditions": [*kubelet_conditions, *(c for c in conditions.foreign(server) if c["type"] not in types)],
     }

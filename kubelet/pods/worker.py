@@ -20,8 +20,7 @@ from dataclasses import replace
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
@@ -68,7 +67,7 @@ class PodWorker:
 
     def __init__(
         self,
-        pod: Object,
+        pod: v1.Pod,
         on_gone: Callable[["PodWorker"], None],
         *,
         cache: PLEG,
@@ -120,11 +119,11 @@ class PodWorker:
             failure.until = 0.0
         self.wake()
 
-    def renew(self, pod: Object) -> None:
+    def renew(self, pod: v1.Pod) -> None:
         """Store a newer version of the pod without triggering a sync."""
         self.pod = self._resizer.with_allocation(pod)
 
-    def update(self, pod: Object) -> None:
+    def update(self, pod: v1.Pod) -> None:
         self.renew(pod)
         if self._update_type == "sync":
             self._update_type = "update"
@@ -259,7 +258,7 @@ class PodWorker:
         if status["phase"] in ("Succeeded", "Failed"):
             self.stage = Stage.TERMINATING
             return None
-        pod = {**self.pod, "status": status}
+        pod: v1.Pod = {**self.pod, "status": status}
         if not await self._prerequisites.ensure(pod, self._interruptible):
             return 5.0  # the worker is also woken when the network becomes ready
         self._report_soon({container.id for container in self._cache.pod(self.uid).running})
@@ -368,7 +367,7 @@ class PodWorker:
         elif spec.is_deleting(self.pod):
             self._reporter.delete_pod(self.pod)
 
-    def _report(self, observed: ObservedPod | None = None, *, await_sandbox: bool = True) -> Object:
+    def _report(self, observed: ObservedPod | None = None, *, await_sandbox: bool = True) -> v1.PodStatus:
         terminating = self.stage is not Stage.SYNCING
         status = self._reporter.report(
             self.pod,
@@ -390,7 +389,7 @@ class PodWorker:
         return status
 
 
-def _before_post_start(pod: Object, observed: ObservedPod, running: set[str]) -> ObservedPod:
+def _before_post_start(pod: v1.Pod, observed: ObservedPod, running: set[str]) -> ObservedPod:
     """Return ``observed`` as it may be reported during a sync, at whose start the containers ``running`` ran.
 
     A container with a postStart hook that the sync has started counts as only created: it must not be ready before
@@ -398,9 +397,9 @@ def _before_post_start(pod: Object, observed: ObservedPod, running: set[str]) ->
     """
 
     def shown(instance: ContainerStatus) -> ContainerStatus:
-        container = spec.container_named(pod, labels.container_name(instance)) or {}
+        container = spec.container_named(pod, labels.container_name(instance))
         is_new = instance.state is ContainerState.RUNNING and instance.id not in running
-        has_hook = (container.get("lifecycle") or {}).get("postStart")
+        has_hook = container is not None and (container.get("lifecycle") or {}).get("postStart")
         return replace(instance, state=ContainerState.CREATED) if is_new and has_hook else instance
 
     return replace(observed, containers=[shown(instance) for instance in observed.containers])

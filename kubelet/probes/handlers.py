@@ -3,7 +3,8 @@
 import asyncio
 from dataclasses import dataclass
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.release import MINOR
 from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.componentbase.world import current_world
@@ -27,7 +28,7 @@ class ProbeResult:
     warning: bool = False
 
 
-def resolve_port(port: int | str, container: Object) -> int:
+def resolve_port(port: int | str, container: v1.Container) -> int:
     """Resolve a port number, or the name of one of the container's ports, to a number."""
     if isinstance(port, int):
         number = port
@@ -43,7 +44,7 @@ def resolve_port(port: int | str, container: Object) -> int:
 
 
 def http_target(
-    action: Object, container: Object, pod_ip: str, *, user_agent: str = _USER_AGENT
+    action: ReadOnlyObject, container: v1.Container, pod_ip: str, *, user_agent: str = _USER_AGENT
 ) -> tuple[str, dict[str, str]]:
     """Return the URL and headers of an httpGet action."""
     scheme = (action.get("scheme") or "HTTP").lower()
@@ -62,7 +63,7 @@ def http_target(
     return url, headers
 
 
-async def http_get(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:
+async def http_get(action: ReadOnlyObject, container: v1.Container, pod_ip: str, timeout: float) -> ProbeResult:
     url, headers = http_target(action, container, pod_ip)
     try:
         response = await http.get(url, headers, timeout)
@@ -75,7 +76,7 @@ async def http_get(action: Object, container: Object, pod_ip: str, timeout: floa
     return ProbeResult(False, f"HTTP probe failed with statuscode: {response.status}")
 
 
-async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:
+async def tcp_socket(action: ReadOnlyObject, container: v1.Container, pod_ip: str, timeout: float) -> ProbeResult:
     host = action.get("host") or pod_ip
     port = resolve_port(action["port"], container)
     try:
@@ -99,7 +100,7 @@ async def exec_command(runtime: RuntimeService, container_id: str, command: list
     return ProbeResult(code == 0, (stdout + stderr)[:_MAX_OUTPUT].decode(errors="replace"))
 
 
-async def grpc_health(action: Object, pod_ip: str, timeout: float) -> ProbeResult:
+async def grpc_health(action: ReadOnlyObject, pod_ip: str, timeout: float) -> ProbeResult:
     # grpc is large and starts threads, so import it only for such a probe.
     from minik8s.kubelet.probes.grpchealth import check
 

@@ -14,7 +14,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.expansion import SizeBudget, expand
@@ -26,7 +26,7 @@ from minik8s.kubelet.probes.handlers import HandlerError, ProbeResult
 from minik8s.kubelet.probes.metrics import ProbeMetrics
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 
-RecordProbeEvent = Callable[[Object, Object, str, str, str], None]  # (pod, container, type, reason, message)
+RecordProbeEvent = Callable[[v1.Pod, v1.Container, str, str, str], None]  # (pod, container, type, reason, message)
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ class _ProbeWorker:
     """
 
     def __init__(
-        self, prober: "ProbeManager", kind: ProbeType, pod: Object, container: Object, status: ContainerStatus
+        self, prober: "ProbeManager", kind: ProbeType, pod: v1.Pod, container: v1.Container, status: ContainerStatus
     ) -> None:
         self.prober = prober
         self.kind = kind
@@ -52,7 +52,7 @@ class _ProbeWorker:
         self.container = container
         self.id = status.id
         self.uid = pod["metadata"]["uid"]
-        self.spec: Object = container[kind.field]
+        self.spec = container[kind.field]
         self.timer: asyncio.TimerHandle | None = None
         self.task: asyncio.Task[None] | None = None
         self.in_a_row = 0  # consecutive runs with the result ``last``
@@ -155,7 +155,7 @@ class ProbeManager:
         self._probes: dict[_ProbeKey, _ProbeWorker] = {}
         self._ips: dict[str, str] = {}
 
-    def sync(self, pod: Object, observed: ObservedPod, pod_ip: str) -> None:
+    def sync(self, pod: v1.Pod, observed: ObservedPod, pod_ip: str) -> None:
         """Start the probes of the pod's running containers, and stop those of containers that no longer run."""
         uid = pod["metadata"]["uid"]
         self._ips[uid] = pod_ip
@@ -175,7 +175,7 @@ class ProbeManager:
         for key in [key for key, probe in self._probes.items() if probe.uid == uid and key not in desired]:
             self._stop_worker(key)
 
-    def _start_worker(self, key: _ProbeKey, pod: Object, container: Object, status: ContainerStatus) -> None:
+    def _start_worker(self, key: _ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
         uid, _container_id, kind = key
         if self.results.get(kind, status.id) is None and _was_successful(kind, pod, container, status):
             # Only the kubelet restarted: the container stays ready until a probe fails.
@@ -252,7 +252,7 @@ class ProbeManager:
         raise HandlerError("missing probe handler")
 
 
-def _expand_command(command: list[str], container: Object) -> list[str]:
+def _expand_command(command: list[str], container: v1.Container) -> list[str]:
     """Expand ``$(VAR)`` from the literal values in the container's ``env``, where a ``valueFrom`` counts as empty.
 
     Upstream: ``ExpandContainerCommandOnlyStatic``.
@@ -265,7 +265,7 @@ def _expand_command(command: list[str], container: Object) -> list[str]:
         raise HandlerError(str(failure)) from None
 
 
-def _was_successful(kind: ProbeType, pod: Object, container: Object, status: ContainerStatus) -> bool:
+def _was_successful(kind: ProbeType, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> bool:
     """Return whether the pod's status already reports this container instance (the ID in ``status``) as ready, for a
     readiness probe, or as started, for a startup probe. Always False for a liveness probe.
     """

@@ -4,7 +4,7 @@ import bisect
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.probes.results import ProbeType
 
 #: The upper bounds of the duration histogram, in seconds: Prometheus's defaults.
@@ -34,7 +34,7 @@ class ProbeMetrics:
     def __iter__(self) -> Iterator[ProbeCounts]:
         return (counts for probes in self._pods.values() for counts in probes.values())
 
-    def record(self, pod: Object, container: str, kind: ProbeType, good: bool, seconds: float) -> None:
+    def record(self, pod: v1.Pod, container: str, kind: ProbeType, good: bool, seconds: float) -> None:
         """Count one run of a container's probe."""
         meta = pod["metadata"]
         probes = self._pods.setdefault(meta["uid"], {})

@@ -2,6 +2,10 @@
 
 from collections.abc import Callable
 from enum import Enum
+from typing import Literal
+
+_Field = Literal["livenessProbe", "readinessProbe", "startupProbe"]
+_FIELDS: dict[str, _Field] = {"Liveness": "livenessProbe", "Readiness": "readinessProbe", "Startup": "startupProbe"}
 
 
 class ProbeType(Enum):
@@ -10,9 +14,9 @@ class ProbeType(Enum):
     STARTUP = "Startup"
 
     @property
-    def field(self) -> str:
+    def field(self) -> _Field:
         """The name of the container field that defines this probe."""
-        return self.value.lower() + "Probe"
+        return _FIELDS[self.value]
 
 
 class ResultsManager:

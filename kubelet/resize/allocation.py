@@ -9,7 +9,7 @@ from pathlib import Path
 
 import orjson
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.host import statefile
 from minik8s.kubelet.container.labels import RESOURCES, container_name
 from minik8s.kubelet.container.observed import ObservedPod
@@ -26,9 +26,9 @@ class Allocations:
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
         self._allocated: dict[str, Resources] = {}  # by the pod's uid
-        self._actual: dict[str, dict[str, Object]] = {}  # by the pod's uid and the container's id
+        self._actual: dict[str, dict[str, v1.ResourceRequirements]] = {}  # by the pod's uid and the container's id
 
-    def allocated(self, pod: Object, observed: ObservedPod) -> Resources:
+    def allocated(self, pod: v1.Pod, observed: ObservedPod) -> Resources:
         """Return a pod's allocated resources. A new pod is allocated what its spec requests."""
         uid = pod["metadata"]["uid"]
         if uid not in self._allocated:
@@ -44,7 +44,7 @@ class Allocations:
         self._allocated[uid] = resources
         self._save(uid)
 
-    def actual(self, uid: str, container: ContainerStatus) -> Object:
+    def actual(self, uid: str, container: ContainerStatus) -> v1.ResourceRequirements:
         """Return the resources last applied to a container."""
         applied = self._actual.get(uid, {}).get(container.id)
         if applied is None:
@@ -53,7 +53,7 @@ class Allocations:
             return self._allocated.get(uid, {}).get(container_name(container), {})
         return applied
 
-    def set_actual(self, uid: str, container: str, resources: Object) -> None:
+    def set_actual(self, uid: str, container: str, resources: v1.ResourceRequirements) -> None:
         self._actual[uid][container] = resources
         self._save(uid)
 
@@ -86,7 +86,7 @@ class Allocations:
             return {}
 
 
-def _initial_resources(container: ContainerStatus) -> Object | None:
+def _initial_resources(container: ContainerStatus) -> v1.ResourceRequirements | None:
     """Return the resources that a container was created with, or None if it predates that annotation."""
     text = container.annotations.get(RESOURCES)
-    return None if text is None else dict(orjson.loads(text))
+    return None if text is None else orjson.loads(text)

@@ -4,8 +4,8 @@ container, and write the status fields that report it.
 
 from collections.abc import Iterable, Mapping
 
-from minik8s.apimachinery import meta, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, quantity, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.podresources import whole
 from minik8s.kubelet import admission
 from minik8s.kubelet.container import spec
@@ -14,19 +14,19 @@ from minik8s.kubelet.container.resources import pod_requests
 PENDING = "PodResizePending"
 IN_PROGRESS = "PodResizeInProgress"
 _NAMES = ("cpu", "memory")
-Resources = dict[str, Object]  # by the container's name
+Resources = dict[str, v1.ResourceRequirements]  # by the container's name
 
 
-def resizable(pod: Object) -> list[Object]:
+def resizable(pod: v1.Pod) -> list[v1.Container]:
     """Return the containers that can be resized: regular containers and sidecars."""
     return [*filter(spec.is_sidecar, spec.init_containers(pod)), *spec.containers(pod)]
 
 
-def resources_of(pod: Object) -> Resources:
+def resources_of(pod: v1.Pod) -> Resources:
     return {container["name"]: container.get("resources") or {} for container in resizable(pod)}
 
 
-def changed(before: Object, after: Object) -> set[str]:
+def changed(before: v1.ResourceRequirements, after: v1.ResourceRequirements) -> set[str]:
     """Compare two ``resources`` fields of a container, and return the names (``cpu``, ``memory``) whose request or
     limit differs. Quantities are compared by value, so ``1`` equals ``1000m``.
     """
@@ -38,25 +38,25 @@ def changed(before: Object, after: Object) -> set[str]:
     }
 
 
-def _amount(resources: Object, kind: str, name: str) -> int:
+def _amount(resources: ReadOnlyObject, kind: str, name: str) -> int:
     return quantity.milli((resources.get(kind) or {}).get(name, "0"))
 
 
-def with_resources(pod: Object, resources: Resources) -> Object:
+def with_resources(pod: v1.Pod, resources: Resources) -> v1.Pod:
     """Return the pod with these container resources, or the same object if nothing differs."""
     if not any(changed(current, resources.get(name, current)) for name, current in resources_of(pod).items()):
         return pod
 
-    def replaced(container: Object) -> Object:
+    def replaced(container: v1.Container) -> v1.Container:
         return {**container, "resources": resources.get(container["name"], container.get("resources") or {})}
 
-    new = {**pod["spec"], "containers": [replaced(container) for container in spec.containers(pod)]}
+    new: v1.PodSpec = {**pod["spec"], "containers": [replaced(container) for container in spec.containers(pod)]}
     if spec.init_containers(pod):
         new["initContainers"] = [replaced(c) if spec.is_sidecar(c) else c for c in spec.init_containers(pod)]
     return {**pod, "spec": new}
 
 
-def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Iterable[Object]) -> tuple[str, str] | None:
+def check_feasibility(pod: v1.Pod, allocatable: Mapping[str, str], others: Iterable[v1.Pod]) -> tuple[str, str] | None:
     """Check whether the resized ``pod`` fits the node. Return None if it does, otherwise ``(reason, message)``.
 
     The reason is ``Infeasible`` if its requests exceed ``allocatable``, and ``Deferred`` if they fail to fit only
@@ -75,13 +75,15 @@ def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Itera
     return "Deferred", message
 
 
-def needs_restart(container: Object, names: set[str]) -> bool:
+def needs_restart(container: v1.Container, names: set[str]) -> bool:
     """Return whether the container's ``resizePolicy`` requires a restart for any of these resources."""
     policies = {p["resourceName"]: p["restartPolicy"] for p in container.get("resizePolicy") or ()}
     return any(policies.get(name) == "RestartContainer" for name in names)
 
 
-def update_status(status: Object, pod: Object, actual: Resources, pending: tuple[str, str] | None, error: str) -> None:
+def update_status(
+    status: v1.PodStatus, pod: v1.Pod, actual: Resources, pending: tuple[str, str] | None, error: str
+) -> None:
     """Write the resources of the containers that have been created, and the resize conditions into ``status``.
 
     ``pod`` has the allocated resources in its spec.
@@ -102,7 +104,7 @@ def update_status(status: Object, pod: Object, actual: Resources, pending: tuple
         in_progress = in_progress or bool(changed(entry["resources"], allocated[name]))
         if requests := allocated[name].get("requests"):
             entry["allocatedResources"] = requests
-    conditions: dict[str, Object | None] = {PENDING: None, IN_PROGRESS: None}
+    conditions: dict[str, v1.Condition | None] = {PENDING: None, IN_PROGRESS: None}
     if pending is not None:
         reason, message = pending
         conditions[PENDING] = {"reason": reason, "message": message}

@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Callable
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.resources import linux_resources, qos_class
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService, RuntimeServiceError
@@ -28,7 +28,7 @@ class Resizer:
         cache: PLEG,
         layout: Layout,
         node: NodeSettings,
-        pods: Callable[[], list[Object]],
+        pods: Callable[[], list[v1.Pod]],
         wake: Callable[[str], None],
     ) -> None:
         self._runtime = runtime
@@ -37,11 +37,11 @@ class Resizer:
         self._pods = pods
         self._wake = wake
         self._allocations = Allocations(layout)
-        self._desired: dict[str, Object] = {}  # UID -> the API's pod, where it differs from the allocation
+        self._desired: dict[str, v1.Pod] = {}  # UID -> the API's pod, where it differs from the allocation
         self._pending: dict[str, tuple[str, str]] = {}
         self._errors: dict[str, str] = {}
 
-    def with_allocation(self, pod: Object) -> Object:
+    def with_allocation(self, pod: v1.Pod) -> v1.Pod:
         """Return the pod with the container resources that this node has allocated to it in place of those in its spec.
 
         If the two differ, remember the spec as a pending resize for :meth:`allocate`.
@@ -55,7 +55,7 @@ class Resizer:
             self._pending.pop(uid, None)
         return allocated_pod
 
-    def allocate(self, pod: Object) -> Object:
+    def allocate(self, pod: v1.Pod) -> v1.Pod:
         """Allocate a pending resize if it fits, and return the pod as it should now run."""
         uid = pod["metadata"]["uid"]
         desired = self._desired.get(uid)
@@ -75,7 +75,7 @@ class Resizer:
                 self._pending[uid] = rejection
         return pod
 
-    def _check_static_cpus(self, pod: Object, desired: Object) -> tuple[str, str] | None:
+    def _check_static_cpus(self, pod: v1.Pod, desired: v1.Pod) -> tuple[str, str] | None:
         """Return ``("Infeasible", message)`` if resizing ``pod`` to ``desired`` changes the CPU of a Guaranteed pod
         under the static CPU manager policy, which assigns CPUs only at admission. Otherwise return None.
         """
@@ -87,7 +87,7 @@ class Resizer:
             return None
         return "Infeasible", 'Resize is infeasible for Guaranteed Pods alongside CPU Manager policy "static"'
 
-    async def resize(self, pod: Object) -> None:
+    async def resize(self, pod: v1.Pod) -> None:
         """Apply allocated resources to running containers.
 
         Runtime errors appear in the status and are retried at the next sync.
@@ -99,7 +99,7 @@ class Resizer:
             if running is not None and running.state is ContainerState.RUNNING:
                 await self._resize_container(pod, container, running)
 
-    async def _resize_container(self, pod: Object, container: Object, running: ContainerStatus) -> None:
+    async def _resize_container(self, pod: v1.Pod, container: v1.Container, running: ContainerStatus) -> None:
         """Apply a container's allocated resources in place, or restart it if its ``resizePolicy`` requires that."""
         uid = pod["metadata"]["uid"]
         resources = container.get("resources") or {}
@@ -131,7 +131,7 @@ class Resizer:
                     f"memory limit ({limit}) below current usage ({usage})"
                 )
 
-    def update_status(self, pod: Object, status: Object) -> None:
+    def update_status(self, pod: v1.Pod, status: v1.PodStatus) -> None:
         """Add the containers' resources and the resize conditions to a pod's status."""
         uid = pod["metadata"]["uid"]
         running = [c for c in self._cache.pod(uid).containers if c.state is ContainerState.RUNNING]

@@ -4,7 +4,7 @@ import asyncio
 from pathlib import Path
 from typing import Protocol
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubeclient import Client
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerStats, ContainerStatus, ExecSession
@@ -38,8 +38,8 @@ class RuntimeCache(Protocol):
 class Pods(Protocol):
     """Read access to this node's pods, each with its latest computed status."""
 
-    def pods(self) -> list[Object]: ...
-    def pod(self, namespace: str, name: str, uid: str = "") -> Object | None: ...
+    def pods(self) -> list[v1.Pod]: ...
+    def pod(self, namespace: str, name: str, uid: str = "") -> v1.Pod | None: ...
 
 
 class Host(Protocol):

@@ -2,7 +2,7 @@
 
 from starlette.requests import Request
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import ContainerState
 from minik8s.kubelet.server.host import Host
@@ -16,7 +16,7 @@ class RequestError(Exception):
         self.code = code
 
 
-def find(kubelet: Host, request: Request) -> tuple[Object, Object]:
+def find(kubelet: Host, request: Request) -> tuple[v1.Pod, v1.Container]:
     """Return the pod and container named in the request's path. Raises RequestError (404) if either is unknown."""
     parts = request.path_params
     workers = kubelet.workers
@@ -29,7 +29,7 @@ def find(kubelet: Host, request: Request) -> tuple[Object, Object]:
     return pod, container
 
 
-def running_container(kubelet: Host, pod: Object, name: str) -> str:
+def running_container(kubelet: Host, pod: v1.Pod, name: str) -> str:
     """Return the ID of the pod's running container ``name``. Raises RequestError (500) if it is not running."""
     container = kubelet.cache.pod(pod["metadata"]["uid"]).container(name)
     if container is None or container.state is not ContainerState.RUNNING:

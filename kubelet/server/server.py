@@ -16,13 +16,14 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from starlette.routing import Route
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.auth.tlsfiles import key_pair
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.world import current_world
+from minik8s.kubelet.container.spec import container_statuses
 from minik8s.kubelet.cri.api import ContainerState
 from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams
 from minik8s.kubelet.server.auth import AuthFilter, Denied
@@ -242,16 +243,14 @@ async def _whole_or_reset(request: Request, body: AsyncIterator[bytes]) -> Async
     await relay.flush(transport)  # a complete response starts the timers that close its connection
 
 
-def _container_status(pod: Object, name: str) -> Object:
-    status = pod.get("status") or {}
-    for field in ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"):
-        for entry in status.get(field) or ():
-            if entry["name"] == name:
-                return entry
+def _container_status(pod: v1.Pod, name: str) -> v1.ContainerStatus:
+    for entry in container_statuses(pod.get("status") or {}):
+        if entry["name"] == name:
+            return entry
     raise RequestError(400, f'container "{name}" in pod "{pod["metadata"]["name"]}" is not available')
 
 
-def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) -> Path:
+def _log_of_lost_run(logs: dict[int, Path], entry: v1.ContainerStatus, *, previous: bool) -> Path:
     """Return the log file of a container instance that the runtime no longer has, as after ``mk8s down``.
 
     Raises RequestError if there is none.
@@ -271,7 +270,7 @@ def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) ->
     return logs[max(runs)]
 
 
-def _logged_run(pod: Object, entry: Object, *, previous: bool) -> str:
+def _logged_run(pod: v1.Pod, entry: v1.ContainerStatus, *, previous: bool) -> str:
     """Return the ID of the container instance whose log to serve, given the container's status ``entry``: the current
     instance, or with ``previous`` the last terminated one. Upstream: ``validateContainerLogStatus``.
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.backoff import Backoff
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
@@ -109,7 +109,7 @@ class ShutdownManager:
             _STATUS_FLUSH_SECONDS,
         )
 
-    def _have_ended(self, pods: list[Object]) -> bool:
+    def _have_ended(self, pods: list[v1.Pod]) -> bool:
         return not any(self._cache.pod(pod["metadata"]["uid"]).running for pod in pods)
 
 

@@ -3,7 +3,7 @@
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 
 CRITICAL = 2_000_000_000  # the lowest system-critical priority
 
@@ -20,13 +20,13 @@ def periods(all_pods: float, critical_pods: float) -> Periods:
     return {0: int(all_pods - critical_pods), CRITICAL: int(critical_pods)} if all_pods else {}
 
 
-def phases(grace_periods: Periods, pods: Sequence[Object]) -> list[tuple[int, list[Object]]]:
+def phases(grace_periods: Periods, pods: Sequence[v1.Pod]) -> list[tuple[int, list[v1.Pod]]]:
     """Group pods into shutdown phases, and return ``(grace seconds, pods)`` for each non-empty one.
 
     The lowest priority comes first. Pods below the lowest threshold join the first phase.
     """
     priorities = sorted(grace_periods)
-    members: list[list[Object]] = [[] for _ in priorities]
+    members: list[list[v1.Pod]] = [[] for _ in priorities]
     for pod in pods:
         priority = pod["spec"].get("priority") or 0
         index = max(bisect_right(priorities, priority) - 1, 0)

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, format_time
 from minik8s.kubelet.container.labels import container_name
 from minik8s.kubelet.cri.api import ContainerStats, ContainerStatus
@@ -14,7 +15,7 @@ from minik8s.kubelet.thresholds import Observations
 class Running(NamedTuple):
     """A pod with its running containers. ``logs`` maps a container ID to its log size in bytes."""
 
-    pod: Object
+    pod: v1.Pod
     containers: list[ContainerStatus]
     logs: dict[str, int]
 

@@ -1,7 +1,6 @@
 """Derives the kubelet's pod conditions from the rest of the status. Upstream: ``pkg/kubelet/status/generate.go``."""
 
-from minik8s.apimachinery import meta, restarts
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, restarts, v1
 from minik8s.kubelet.container import _restartall, spec
 from minik8s.kubelet.status._termination import NEVER_STARTED
 
@@ -12,14 +11,14 @@ OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", _
 
 
 def update(
-    pod: Object, status: Object, *, has_sandbox: bool, now: str, cut_short: bool = False, restarting: bool = False
+    pod: v1.Pod, status: v1.PodStatus, *, has_sandbox: bool, now: str, cut_short: bool = False, restarting: bool = False
 ) -> None:
     """Update the kubelet's conditions in ``status`` to match its other fields, leaving other writers' conditions alone.
 
     A Failed pod that was ``cut_short`` has the conditions of a Pending one, which name the containers that it lacked.
     ``restarting`` means that all containers are being removed to be restarted.
     """
-    conditions = [
+    conditions: list[v1.Condition] = [
         {"type": "PodReadyToStartContainers", "status": "True" if has_sandbox else "False"},
         _initialized(pod, status),
         *_ready(pod, status | {"phase": "Pending"} if cut_short else status),
@@ -37,13 +36,13 @@ def update(
     status["conditions"].sort(key=lambda c: order.get(c["type"], len(order)))
 
 
-def foreign(status: Object) -> list[Object]:
+def foreign(status: v1.PodStatus) -> list[v1.Condition]:
     """Return the conditions that the kubelet does not own, such as readiness gates and the scheduler's."""
     return [c for c in status.get("conditions") or [] if c["type"] not in OWN]
 
 
-def _all_restarting(status: Object, *, restarting: bool) -> Object:
-    condition = {"type": _restartall.CONDITION, "status": "False"}
+def _all_restarting(status: v1.PodStatus, *, restarting: bool) -> v1.Condition:
+    condition: v1.Condition = {"type": _restartall.CONDITION, "status": "False"}
     if status["phase"] in ("Succeeded", "Failed"):
         return {**condition, "reason": "PodCompleted" if status["phase"] == "Succeeded" else "PodFailed"}
     if not restarting:
@@ -52,7 +51,7 @@ def _all_restarting(status: Object, *, restarting: bool) -> Object:
     return {**condition, "status": "True", "reason": "RestartAllContainersStarted", "message": message}
 
 
-def _initialized(pod: Object, status: Object) -> Object:
+def _initialized(pod: v1.Pod, status: v1.PodStatus) -> v1.Condition:
     """Build ``Initialized``. It is false while an init container is incomplete and no regular one has started."""
     if status["phase"] == "Succeeded":
         return {"type": "Initialized", "status": "True", "reason": "PodCompleted"}
@@ -71,11 +70,11 @@ def _initialized(pod: Object, status: Object) -> Object:
     return {"type": "Initialized", "status": "True"}
 
 
-def _has_started(state: Object) -> bool:
+def _has_started(state: v1.ContainerState) -> bool:
     return "running" in state or ("terminated" in state and state["terminated"].get("message") != NEVER_STARTED)
 
 
-def _ready(pod: Object, status: Object) -> list[Object]:
+def _ready(pod: v1.Pod, status: v1.PodStatus) -> list[v1.Condition]:
     """Build ``Ready`` and ``ContainersReady``. The first also needs all readiness gates to be true."""
     containers_ready = _containers_ready(pod, status)
     if containers_ready["status"] != "True":
@@ -90,14 +89,19 @@ def _ready(pod: Object, status: Object) -> list[Object]:
             missing.append(f'the status of pod readiness gate "{name}" is not "True", but {status_by_type[name]}')
     if missing:
         message = ", ".join(missing)
-        ready = {"type": "Ready", "status": "False", "reason": "ReadinessGatesNotReady", "message": message}
+        ready: v1.Condition = {
+            "type": "Ready",
+            "status": "False",
+            "reason": "ReadinessGatesNotReady",
+            "message": message,
+        }
         return [ready, containers_ready]
     return [{"type": "Ready", "status": "True"}, containers_ready]
 
 
-def _containers_ready(pod: Object, status: Object) -> Object:
+def _containers_ready(pod: v1.Pod, status: v1.PodStatus) -> v1.Condition:
     """Build ``ContainersReady``, which is true if all regular containers and sidecars are ready."""
-    condition = {"type": "ContainersReady", "status": "False"}
+    condition: v1.Condition = {"type": "ContainersReady", "status": "False"}
     if status["phase"] == "Succeeded":
         return {**condition, "reason": "PodCompleted"}
     if status["phase"] == "Failed":

@@ -8,8 +8,9 @@ so one patch is enough.
 
 import logging
 
-from minik8s.apimachinery.meta import Object, set_condition
-from minik8s.kubeclient import ApiError, Client, Controller, WorkQueue
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject, set_condition
+from minik8s.kubeclient import ApiError, Client, Controller, ResourceClient, WorkQueue
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.status.conditions import BY_KUBELET
@@ -20,7 +21,7 @@ PENDING_DELAY = 0.1
 _MERGE_KEYS = {"conditions": "type", "podIPs": "ip", "hostIPs": "ip"}
 
 
-def status_patch(old: Object, new: Object) -> Object:
+def status_patch(old: ReadOnlyObject, new: ReadOnlyObject) -> Object:
     """Return the strategic merge patch from the ``old`` status to the ``new``; empty if they are equal."""
     patch: Object = {}
     for field in old.keys() | new.keys():
@@ -51,37 +52,37 @@ class StatusManager:
     """Holds each pod's latest status, and syncs it to the API server, ``workers`` pods at a time."""
 
     def __init__(self, client: Client, *, workers: int = 4) -> None:
-        self._pods = client.resource("v1", "pods")
+        self._pods: ResourceClient[v1.Pod] = client.resource("v1", "pods")
         self._queue: WorkQueue[str] = WorkQueue("pod status", max_delay=10.0)
         self._loop = Controller("pod status", self._sync, workers=workers, queue=self._queue)
-        self._latest: dict[str, tuple[Object, Object]] = {}  # uid -> (pod, status)
-        self._known: dict[str, Object] = {}  # uid -> the status that the server has
+        self._latest: dict[str, tuple[v1.Pod, v1.PodStatus]] = {}  # uid -> (pod, status)
+        self._known: dict[str, v1.PodStatus] = {}  # uid -> the status that the server has
         self._versions: dict[str, str] = {}  # uid -> the resourceVersion that the watch brought last
-        self._to_delete: dict[str, Object] = {}  # uid -> the pod to be deleted
+        self._to_delete: dict[str, v1.Pod] = {}  # uid -> the pod to be deleted
         self._mirrors: dict[str, str] = {}  # static pod UID -> mirror pod UID, or "" if it has none
 
     async def run(self) -> None:
         await self._loop.run()
 
-    def get(self, uid: str) -> Object | None:
+    def get(self, uid: str) -> v1.PodStatus | None:
         """Return the latest status set for a pod, whether or not it has been sent."""
         _pod, status = self._latest.get(uid, (None, None))
         return status
 
-    def seen(self, pod: Object) -> None:
+    def seen(self, pod: v1.Pod) -> None:
         """Record the server's copy of a pod's status, the base of later patches."""
         if not spec.is_mirror(pod):
             self._known[pod["metadata"]["uid"]] = pod.get("status") or {}
             self._versions[pod["metadata"]["uid"]] = pod["metadata"].get("resourceVersion", "")
 
-    def set_mirror_pod(self, pod: Object, mirror: Object | None) -> None:
+    def set_mirror_pod(self, pod: v1.Pod, mirror: v1.Pod | None) -> None:
         """Set the mirror pod that receives a static pod's status. While there is none, the status is held back."""
         uid = pod["metadata"]["uid"]
-        self._known[uid] = (mirror or {}).get("status") or {}
+        self._known[uid] = (mirror.get("status") if mirror else None) or {}
         self._mirrors[uid] = mirror["metadata"]["uid"] if mirror is not None else ""
         self._queue.add(uid)
 
-    def set(self, pod: Object, status: Object) -> None:
+    def set(self, pod: v1.Pod, status: v1.PodStatus) -> None:
         """Store a pod's latest status, and queue a patch if it differs from the server's."""
         uid = pod["metadata"]["uid"]
         self._latest[uid] = pod, status
@@ -94,11 +95,16 @@ class StatusManager:
         else:
             self._queue.add(uid)
 
-    def set_disruption_condition(self, pod: Object, message: str) -> None:
+    def set_disruption_condition(self, pod: v1.Pod, message: str) -> None:
         """Add the DisruptionTarget condition, which lets owners such as Jobs tell a disruption from a failure."""
-        status = dict(self.get(pod["metadata"]["uid"]) or pod.get("status") or {})
-        status["conditions"] = [dict(c) for c in status.get("conditions") or ()]
-        condition = {"type": "DisruptionTarget", "status": "True", "reason": BY_KUBELET, "message": message}
+        status = (self.get(pod["metadata"]["uid"]) or pod.get("status") or {}).copy()
+        status["conditions"] = [c.copy() for c in status.get("conditions") or ()]
+        condition: v1.Condition = {
+            "type": "DisruptionTarget",
+            "status": "True",
+            "reason": BY_KUBELET,
+            "message": message,
+        }
         set_condition(status, {**condition, "lastProbeTime": None})  # the server returns this field as null
         self.set(pod, status)
 
@@ -112,7 +118,7 @@ class StatusManager:
         status = self.get(uid)
         return status is None or (status["phase"] in ("Failed", "Succeeded") and self.is_synced(uid))
 
-    def delete_pod(self, pod: Object) -> None:
+    def delete_pod(self, pod: v1.Pod) -> None:
         """Queue the final deletion of a terminated pod from the API server, after its last status is sent.
 
         The pod must already have a ``deletionTimestamp``.
@@ -172,7 +178,7 @@ class StatusManager:
             self._known[uid] = response.get("status") or {}
 
 
-def _is_urgent(status: Object) -> bool:
+def _is_urgent(status: v1.PodStatus) -> bool:
     """Return whether a status must be sent at once: a container is running, or waiting because of an error."""
     entries = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
     for entry in entries:

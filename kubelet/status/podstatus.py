@@ -6,10 +6,9 @@ Pure, and follows upstream's ``getPhase`` and ``convertToAPIContainerStatuses``;
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from operator import itemgetter
+from typing import Literal
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import _restartall, spec
 from minik8s.kubelet.container.failures import CRASH_LOOP, Failure
 from minik8s.kubelet.container.labels import restart_count
@@ -24,6 +23,7 @@ from minik8s.kubelet.status._termination import NEVER_STARTED
 
 _MAX_MESSAGES = 12 * 1024  # shared evenly by a pod's containers (upstream's normalizeStatus)
 _NOT_FOUND_MESSAGE = "The container could not be located when the pod was {}.  The container used to be Running"
+_StatusList = Literal["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"]
 
 
 @dataclass(slots=True)
@@ -46,7 +46,7 @@ class Inputs:
     was_initialized: bool = False
 
 
-def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
+def generate(pod: v1.Pod, observed: ObservedPod, inputs: Inputs) -> v1.PodStatus:
     """Return the pod's full status, keeping what others own: qosClass, their conditions and nominatedNodeName."""
     old = pod.get("status") or {}
     status = _carried_over(old)
@@ -56,11 +56,12 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
     status["hostIP"] = inputs.host_ips[0]
     status["hostIPs"] = [{"ip": ip} for ip in inputs.host_ips]
     _set_pod_ips(pod, observed, inputs, status)
-    for key, containers in (
-        ("initContainerStatuses", spec.init_containers(pod)),
-        ("containerStatuses", sorted(spec.containers(pod), key=itemgetter("name"))),
-        ("ephemeralContainerStatuses", sorted(spec.ephemeral_containers(pod), key=itemgetter("name"))),
-    ):
+    containers_by_list: dict[_StatusList, list[v1.Container]] = {
+        "initContainerStatuses": spec.init_containers(pod),
+        "containerStatuses": sorted(spec.containers(pod), key=lambda c: c["name"]),
+        "ephemeralContainerStatuses": sorted(spec.ephemeral_containers(pod), key=lambda c: c["name"]),
+    }
+    for key, containers in containers_by_list.items():
         if containers:
             status[key] = _container_statuses(pod, containers, observed, inputs, old.get(key) or [])
     _truncate_messages(pod, status)
@@ -71,8 +72,8 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
         status["phase"] = "Failed"
         status["reason"], status["message"] = inputs.rejected
         if not observed.containers and not old.get("containerStatuses"):
-            for key in ("initContainerStatuses", "containerStatuses"):
-                status.pop(key, None)
+            status.pop("initContainerStatuses", None)
+            status.pop("containerStatuses", None)
     elif old.get("phase") in ("Succeeded", "Failed"):
         status["phase"] = old["phase"]
     elif restarting:  # the containers that are killed for it have not failed
@@ -87,30 +88,31 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
     return status
 
 
-def _carried_over(old: Object) -> Object:
+def _carried_over(old: v1.PodStatus) -> v1.PodStatus:
     """Copy the previous status. Its ``reason`` and ``message`` are kept only if the pod has ended."""
-    status: Object = {k: v for k, v in old.items() if k not in ("reason", "message")}
-    if old.get("phase") in ("Succeeded", "Failed"):
-        status.update({k: old[k] for k in ("reason", "message") if k in old})
-    status["conditions"] = [dict(c) for c in old.get("conditions") or []]
+    status = old.copy()
+    if old.get("phase") not in ("Succeeded", "Failed"):
+        status.pop("reason", None)
+        status.pop("message", None)
+    status["conditions"] = [c.copy() for c in old.get("conditions") or []]
     return status
 
 
-def _ended_while_pending(pod: Object, status: Object) -> bool:
+def _ended_while_pending(pod: v1.Pod, status: v1.PodStatus) -> bool:
     """Return whether a pod is Failed only because it was terminated before all its containers had started."""
     if spec.is_terminal(pod):
         return (meta.get_condition(pod, "ContainersReady") or {}).get("reason") == "ContainersNotReady"
     return phase(pod, status) == "Pending"
 
 
-def _end_waiting_containers(status: Object, *, was_initialized: bool) -> None:
+def _end_waiting_containers(status: v1.PodStatus, *, was_initialized: bool) -> None:
     """Report the containers that a finished pod was waiting for as terminated. Upstream: ``TerminatePod``.
 
     Those whose turn never came keep waiting: the init containers after the current one, and all others until the pod
     has been initialized.
     """
 
-    def has_run(entry: Object) -> bool:
+    def has_run(entry: v1.ContainerStatus) -> bool:
         return "waiting" not in entry["state"] or "terminated" in entry["lastState"]
 
     init = status.get("initContainerStatuses") or []
@@ -119,11 +121,15 @@ def _end_waiting_containers(status: Object, *, was_initialized: bool) -> None:
     initialized = was_initialized or not init or any(map(has_run, regular))
     for entry in (*reached, *(regular if initialized else ())):
         if "waiting" in entry["state"]:
-            unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown", "message": NEVER_STARTED}
+            unknown: v1.ContainerStateTerminated = {
+                "exitCode": 137,
+                "reason": "ContainerStatusUnknown",
+                "message": NEVER_STARTED,
+            }
             entry["state"] = {"terminated": {**unknown, "startedAt": None, "finishedAt": None}}
 
 
-def _set_pod_ips(pod: Object, observed: ObservedPod, inputs: Inputs, status: Object) -> None:
+def _set_pod_ips(pod: v1.Pod, observed: ObservedPod, inputs: Inputs, status: v1.PodStatus) -> None:
     ready = observed.ready_sandboxes
     if not ready:
         return  # a terminated pod keeps its last IP
@@ -139,15 +145,15 @@ def _set_pod_ips(pod: Object, observed: ObservedPod, inputs: Inputs, status: Obj
 
 
 def _container_statuses(
-    pod: Object, containers: list[Object], observed: ObservedPod, inputs: Inputs, old: list[Object]
-) -> list[Object]:
+    pod: v1.Pod, containers: list[v1.Container], observed: ObservedPod, inputs: Inputs, old: list[v1.ContainerStatus]
+) -> list[v1.ContainerStatus]:
     old_by_name = {s["name"]: s for s in old}
     return [_container_status(pod, c, observed, inputs, old_by_name.get(c["name"])) for c in containers]
 
 
 def _container_status(
-    pod: Object, container: Object, observed: ObservedPod, inputs: Inputs, old: Object | None
-) -> Object:
+    pod: v1.Pod, container: v1.Container, observed: ObservedPod, inputs: Inputs, old: v1.ContainerStatus | None
+) -> v1.ContainerStatus:
     name = container["name"]
     instances = observed.containers_named(name)
     if not instances:
@@ -168,12 +174,14 @@ def _container_status(
     if failure and _shows_failure(pod, container, observed, inputs, status):
         if "terminated" in status["state"]:
             status["lastState"] = {"terminated": status["state"]["terminated"]}
-        waiting = {"reason": failure.reason, "message": failure.message}
-        status["state"] = {"waiting": {k: v for k, v in waiting.items() if v}}
+        waiting: v1.ContainerStateWaiting = {"reason": failure.reason, "message": failure.message}
+        status["state"] = {"waiting": meta.omit_empty(waiting)}
     return status
 
 
-def _shows_failure(pod: Object, container: Object, observed: ObservedPod, inputs: Inputs, status: Object) -> bool:
+def _shows_failure(
+    pod: v1.Pod, container: v1.Container, observed: ObservedPod, inputs: Inputs, status: v1.ContainerStatus
+) -> bool:
     """Return whether a container whose last start failed is reported as waiting for that reason."""
     has_succeeded = status["state"].get("terminated", {}).get("exitCode") == 0
     if has_succeeded and container in spec.init_containers(pod):
@@ -184,24 +192,25 @@ def _shows_failure(pod: Object, container: Object, observed: ObservedPod, inputs
     return should_restart(container, pod, observed)
 
 
-def _truncate_messages(pod: Object, status: Object) -> None:
+def _truncate_messages(pod: v1.Pod, status: v1.PodStatus) -> None:
     """Truncate termination messages, which containers control and which end up in the store."""
     limit = _MAX_MESSAGES // max(1, len(list(spec.every_container(pod))))
-    for key in ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"):
-        for container in status.get(key) or []:
-            for state in ("state", "lastState"):
-                terminated = container[state].get("terminated")
-                if terminated and len(terminated.get("message", "").encode()) > limit:
-                    message = terminated["message"].encode()[:limit].decode(errors="ignore")
-                    container[state] = {"terminated": {**terminated, "message": message}}
+    for container in spec.container_statuses(status):
+        for state in ("state", "lastState"):
+            terminated = container[state].get("terminated")
+            if terminated and len(terminated.get("message", "").encode()) > limit:
+                message = terminated["message"].encode()[:limit].decode(errors="ignore")
+                container[state] = {"terminated": {**terminated, "message": message}}
 
 
-def _waiting_state(pod: Object) -> Object:
+def _waiting_state(pod: v1.Pod) -> v1.ContainerState:
     return {"waiting": {"reason": "PodInitializing" if spec.init_containers(pod) else "ContainerCreating"}}
 
 
-def _convert_container_status(pod: Object, container: Object, instance: RuntimeContainer, inputs: Inputs) -> Object:
-    status: Object = {
+def _convert_container_status(
+    pod: v1.Pod, container: v1.Container, instance: RuntimeContainer, inputs: Inputs
+) -> v1.ContainerStatus:
+    status: v1.ContainerStatus = {
         "name": container["name"],
         "state": {},
         "lastState": {},
@@ -223,16 +232,16 @@ def _convert_container_status(pod: Object, container: Object, instance: RuntimeC
     return status
 
 
-def _user(user: ContainerUser) -> Object:
-    linux: Object = {"uid": user.uid, "gid": user.gid}
+def _user(user: ContainerUser) -> v1.ContainerUser:
+    linux: v1.LinuxContainerUser = {"uid": user.uid, "gid": user.gid}
     if user.supplemental_groups:
         linux["supplementalGroups"] = list(user.supplemental_groups)
     return {"linux": linux}
 
 
-def _terminated_state(instance: RuntimeContainer, runtime: str) -> Object:
+def _terminated_state(instance: RuntimeContainer, runtime: str) -> v1.ContainerStateTerminated:
     reason = instance.reason or ("Completed" if instance.exit_code == 0 else "Error")
-    state: Object = {
+    state: v1.ContainerStateTerminated = {
         "exitCode": instance.exit_code,
         "reason": reason,
         "startedAt": meta.format_time(instance.started_at / 1e9) if instance.started_at else None,
@@ -244,9 +253,11 @@ def _terminated_state(instance: RuntimeContainer, runtime: str) -> Object:
     return state
 
 
-def _missing_container_status(pod: Object, container: Object, inputs: Inputs, old: Object | None) -> Object:
+def _missing_container_status(
+    pod: v1.Pod, container: v1.Container, inputs: Inputs, old: v1.ContainerStatus | None
+) -> v1.ContainerStatus:
     """Return the status of a container that the runtime does not have, because it is not yet created or was removed."""
-    status: Object = {
+    status: v1.ContainerStatus = {
         "name": container["name"],
         "state": _waiting_state(pod),
         "lastState": {},
@@ -262,18 +273,18 @@ def _missing_container_status(pod: Object, container: Object, inputs: Inputs, ol
     status["lastState"] = old.get("lastState") or {}
     is_reset = meta.condition_is_true(pod, _restartall.CONDITION) and container not in spec.ephemeral_containers(pod)
     if is_reset and old.get("containerID"):
-        removed = {"reason": _restartall.REASON, "message": _restartall.MESSAGE}
-        status["state"] = {"waiting": removed}
+        removed: v1.ContainerStateTerminated = {"reason": _restartall.REASON, "message": _restartall.MESSAGE}
+        status["state"] = {"waiting": {"reason": _restartall.REASON, "message": _restartall.MESSAGE}}
         status["lastState"] = {"terminated": {"exitCode": 137, **removed, "startedAt": None, "finishedAt": None}}
         status["restartCount"] += 1
         return status
     state = old.get("state") or {}
     if "terminated" in state:
         # Removed after it exited: keep the reported state.
-        return {**status, **{k: old[k] for k in ("state", "imageID", "containerID", "image", "user") if k in old}}
+        return {**status, **meta.pick(old, "state", "imageID", "containerID", "image", "user")}
     if "running" in state:
         deleted = spec.is_deleting(pod) or inputs.terminating
-        unknown_exit = {
+        unknown_exit: v1.ContainerStateTerminated = {
             "exitCode": 137,
             "reason": "ContainerStatusUnknown",
             "message": _NOT_FOUND_MESSAGE.format("deleted" if deleted else "terminated"),
@@ -288,10 +299,10 @@ def _missing_container_status(pod: Object, container: Object, inputs: Inputs, ol
     return status
 
 
-def _set_ready(pod: Object, status: Object, observed: ObservedPod, inputs: Inputs) -> None:
+def _set_ready(pod: v1.Pod, status: v1.PodStatus, observed: ObservedPod, inputs: Inputs) -> None:
     """Set ``started`` and ``ready`` of each container, by its probes."""
-    for key in ("initContainerStatuses", "containerStatuses"):
-        for entry in status.get(key) or []:
+    for entries, is_init in ((status.get("initContainerStatuses"), True), (status.get("containerStatuses"), False)):
+        for entry in entries or []:
             container = spec.container_named(pod, entry["name"])
             instance = observed.container(entry["name"])
             if container is None:
@@ -303,7 +314,7 @@ def _set_ready(pod: Object, status: Object, observed: ObservedPod, inputs: Input
                 ready = started and (
                     not container.get("readinessProbe") or bool(inputs.probes.get(ProbeType.READINESS, instance.id))
                 )
-            if key == "initContainerStatuses" and not spec.is_sidecar(container):
+            if is_init and not spec.is_sidecar(container):
                 ready = entry["state"].get("terminated", {}).get("exitCode") == 0
             entry["started"] = started
             entry["ready"] = ready
@@ -312,7 +323,7 @@ def _set_ready(pod: Object, status: Object, observed: ObservedPod, inputs: Input
 # --- phase ------------------------------------------------------------------------------------------------------
 
 
-def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
+def phase(pod: v1.Pod, status: v1.PodStatus, *, terminal: bool = False) -> str:
     """Return the pod's phase. ``terminal`` means that no container will run again, whatever the restart policy."""
     by_name = {s["name"]: s for s in status.get("initContainerStatuses") or []}
     pending = 0
@@ -338,7 +349,9 @@ def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
     return "Failed" if terminal and counts["waiting"] else "Pending"
 
 
-def _classify_init_container(pod: Object, container: Object, status: Object | None) -> tuple[int, int]:
+def _classify_init_container(
+    pod: v1.Pod, container: v1.Container, status: v1.ContainerStatus | None
+) -> tuple[int, int]:
     """Return ``(pending, failed)`` for one init container, each 0 or 1 so that they can be summed.
 
     ``pending`` is 1 if it has not yet exited or, for a sidecar, neither started nor exited. ``failed`` is 1 if it
@@ -357,7 +370,7 @@ def _classify_init_container(pod: Object, container: Object, status: Object | No
     return 1, int("waiting" in state and code != 0 and not spec.restarts(pod, container, code))
 
 
-def _count_containers(pod: Object, status: Object) -> dict[str, int]:
+def _count_containers(pod: v1.Pod, status: v1.PodStatus) -> dict[str, int]:
     by_name = {s["name"]: s for s in status.get("containerStatuses") or []}
     counts = {"running": 0, "waiting": 0, "stopped": 0, "succeeded": 0, "restarting": 0}
     for container in spec.containers(pod):

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubeclient import Client
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.volumes._podcertificates import Credentials, PodCertificateManager
@@ -15,14 +16,14 @@ class CertificateProjections:
     def __init__(
         self,
         client: Client,
-        get_node: Callable[[], Object | None],
+        get_node: Callable[[], v1.Node | None],
         on_change: Callable[[str], None],
         record_event: RecordEvent,
     ) -> None:
         self._bundles = ClusterTrustBundleManager(client, on_change)
         self._certificates = PodCertificateManager(client, get_node, on_change, record_event)
 
-    async def contents(self, pod: Object, volume: Object) -> dict[int, dict[str, bytes]]:
+    async def contents(self, pod: v1.Pod, volume: ReadOnlyObject) -> dict[int, dict[str, bytes]]:
         """Return the contents by path of each such source, by its index. Raises VolumeError until all are there."""
         contents_by_index = {}
         for index, source in enumerate(volume["projected"]["sources"]):
@@ -48,7 +49,7 @@ class CertificateProjections:
         await self._certificates.close()
 
 
-def _credential_files(source: Object, credentials: Credentials) -> dict[str, bytes]:
+def _credential_files(source: ReadOnlyObject, credentials: Credentials) -> dict[str, bytes]:
     contents = {
         "credentialBundlePath": credentials.key + credentials.chain,
         "keyPath": credentials.key,

@@ -1,19 +1,19 @@
 """Sizes memory-backed emptyDir volumes."""
 
-from minik8s.apimachinery import podresources, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import podresources, quantity, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import limits
 
 
-def tmpfs_size(pod: Object, source: Object, allocatable: dict[str, str]) -> int:
+def tmpfs_size(pod: v1.Pod, source: ReadOnlyObject, allocatable: dict[str, str]) -> int:
     """Return the bytes of a memory-backed emptyDir: the least of its own limit, the pod's and the node's."""
     size_limit = quantity.value(source.get("sizeLimit") or "0")
     node = quantity.value(allocatable.get("memory", "0"))
     return min(filter(None, (size_limit, pod_memory_limit(pod), node)), default=0)
 
 
-def pod_memory_limit(pod: Object) -> int:
+def pod_memory_limit(pod: v1.Pod) -> int:
     """Return the most bytes that a pod may use, overhead included, or 0 if one of its containers has no limit.
 
     As upstream, an init container after the first sidecar needs no limit of its own: the sidecar's counts for it.

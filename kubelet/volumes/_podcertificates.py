@@ -16,8 +16,9 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.asymmetric.types import CertificateIssuerPrivateKeyTypes
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object, parse_time
+from minik8s.apimachinery.meta import Object, ReadOnlyObject, parse_time
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
 from minik8s.kubeclient.informer import key_of, without_managed_fields
@@ -77,7 +78,7 @@ class PodCertificateManager:
     def __init__(
         self,
         client: Client,
-        get_node: Callable[[], Object | None],
+        get_node: Callable[[], v1.Node | None],
         on_change: Callable[[str], None],
         record_event: RecordEvent,
     ) -> None:
@@ -89,7 +90,7 @@ class PodCertificateManager:
         self._watch = SharedWatch(self._new_informer)
         self._projections: dict[str, dict[tuple[str, int], _Projection]] = {}
 
-    def _node(self) -> Object:
+    def _node(self) -> v1.Node:
         node = self._get_node()
         if not node or not node["metadata"].get("uid"):
             raise VolumeError("the node is not registered yet")
@@ -107,7 +108,7 @@ class PodCertificateManager:
             if projection.pending is not None and projection.pending.name == key_of(request):
                 projection.pending.abandon_at = 0.0
 
-    async def credentials(self, pod: Object, position: tuple[str, int], source: Object) -> Credentials:
+    async def credentials(self, pod: v1.Pod, position: tuple[str, int], source: ReadOnlyObject) -> Credentials:
         """Return the credentials for the source at ``position`` (volume name, index), and request new ones when due.
 
         Raises VolumeError until the first are issued. After that a failed renewal leaves the pod with the old ones.
@@ -128,7 +129,7 @@ class PodCertificateManager:
         self._warn_if_stale(pod, projection.issued, projection.warned)
         return projection.issued
 
-    def _collect(self, pod: Object, projection: _Projection, requests: Informer) -> None:
+    def _collect(self, pod: v1.Pod, projection: _Projection, requests: Informer) -> None:
         """Take the signer's answer to the pending request, if there is one."""
         pending = projection.pending
         if pending is None:
@@ -151,7 +152,7 @@ class PodCertificateManager:
                 self._record_event(pod, "Warning", condition["type"], message)
             projection.pending = None
 
-    async def _request(self, pod: Object, source: Object) -> _Pending:
+    async def _request(self, pod: v1.Pod, source: ReadOnlyObject) -> _Pending:
         """Generate a key and create a PodCertificateRequest for it, owned by the pod."""
         metadata = pod["metadata"]
         node = self._node()["metadata"]
@@ -182,7 +183,7 @@ class PodCertificateManager:
         )
         return _Pending(key_of(created), key, current_world().time() + _ASSUME_DELETED_SECONDS)
 
-    def _warn_if_stale(self, pod: Object, issued: Credentials, warned: set[str]) -> None:
+    def _warn_if_stale(self, pod: v1.Pod, issued: Credentials, warned: set[str]) -> None:
         for reason, message, deadline in (
             ("CertificateOverdueForRefresh", "PodCertificate refresh overdue", issued.refresh_at + _OVERDUE_SECONDS),
             ("CertificateExpired", "PodCertificate expired", issued.not_after),

@@ -7,7 +7,7 @@ import socket
 import struct
 from pathlib import Path
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet import _containerized
 from minik8s.kubelet.cri import is_docker
@@ -38,7 +38,7 @@ def runtime_sees_mounts(endpoint: str) -> bool:
         return False
 
 
-def mount(path: Path, pod: Object, size: int) -> None:
+def mount(path: Path, pod: v1.Pod, size: int) -> None:
     """Mount a tmpfs on a volume's directory if it is new. Where that is impossible, the volume stays on the disk.
 
     A directory with files stays too: running containers have it mounted, and would no longer see updates.

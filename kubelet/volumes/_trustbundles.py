@@ -6,7 +6,7 @@ from functools import lru_cache
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.kubeclient import Client, Informer
 from minik8s.kubeclient.informer import without_managed_fields
@@ -31,7 +31,7 @@ class ClusterTrustBundleManager:
         for uid in sorted(self._watch.uids):
             self._on_change(uid)
 
-    async def trust_anchors(self, uid: str, source: Object) -> bytes:
+    async def trust_anchors(self, uid: str, source: ReadOnlyObject) -> bytes:
         """Return the distinct certificates of the bundles that a source selects, as PEM.
 
         Raises VolumeError if it selects none and is not optional.

@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet import hugepages
 from minik8s.kubelet._containerized import on_host
@@ -109,7 +110,7 @@ class VolumeManager:
 
     # --- setting up ---------------------------------------------------------------------------------------------
 
-    async def set_up(self, pod: Object) -> None:
+    async def set_up(self, pod: v1.Pod) -> None:
         """Set up all of a pod's volumes.
 
         Idempotent, and cheap when nothing has changed. Raises VolumeFailure at the first failure.
@@ -124,7 +125,7 @@ class VolumeManager:
             except OSError as error:
                 raise VolumeFailure(volume["name"], ": ".join(filter(None, (error.strerror, error.filename)))) from None
 
-    async def _set_up(self, pod: Object, volume: Object) -> None:
+    async def _set_up(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:
         """Set up one volume according to its type."""
         if "hostPath" in volume:
             source = volume["hostPath"]
@@ -143,7 +144,7 @@ class VolumeManager:
             kinds = [key for key in volume if key != "name"]
             raise VolumeError(f"no volume plugin matched: {', '.join(kinds) or 'nothing given'}")
 
-    def path(self, pod: Object, volume: Object) -> Path:
+    def path(self, pod: v1.Pod, volume: ReadOnlyObject) -> Path:
         uid = pod["metadata"]["uid"]
         name = volume["name"]
         if "hostPath" in volume:
@@ -153,7 +154,7 @@ class VolumeManager:
         plugin = "empty-dir" if "emptyDir" in volume else _payload_plugin(volume)
         return self._layout.volume(uid, plugin, name)
 
-    def _empty_dir(self, pod: Object, volume: Object) -> None:
+    def _empty_dir(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:
         """Create an emptyDir, mount its medium if it has one, and give it the pod's fsGroup."""
         path = self.path(pod, volume)
         source = volume["emptyDir"] or {}
@@ -174,7 +175,7 @@ class VolumeManager:
             os.chown(path, -1, group)
             path.chmod(path.stat().st_mode & 0o7777 | 0o2770)
 
-    async def _write(self, pod: Object, volume: Object, plugin: str) -> None:
+    async def _write(self, pod: v1.Pod, volume: ReadOnlyObject, plugin: str) -> None:
         """Write a ConfigMap, Secret, downward API or projected volume, unless its files are unchanged."""
         files = await self._payload(pod, volume)
         key = pod["metadata"]["uid"], volume["name"]
@@ -196,7 +197,7 @@ class VolumeManager:
             atomic.write(path, {name: _readable_by_all(file) for name, file in files.items()})
         self._written[key] = files
 
-    async def _payload(self, pod: Object, volume: Object) -> dict[str, atomic.File]:
+    async def _payload(self, pod: v1.Pod, volume: ReadOnlyObject) -> dict[str, atomic.File]:
         """Compute the files of a ConfigMap, Secret, downward API or projected volume by relative path."""
         namespace = pod["metadata"]["namespace"]
 
@@ -224,7 +225,7 @@ class VolumeManager:
         token = partial(self._tokens.get, pod)
         return payload.projected(pod, source, lookup, token, self._allocatable, certificates)
 
-    async def _certificate_contents(self, pod: Object, volume: Object) -> dict[int, dict[str, bytes]]:
+    async def _certificate_contents(self, pod: v1.Pod, volume: ReadOnlyObject) -> dict[int, dict[str, bytes]]:
         sources = volume["projected"].get("sources") or []
         has_certificates = any("clusterTrustBundle" in source or "podCertificate" in source for source in sources)
         if not has_certificates or self._new_certificates is None:
@@ -232,7 +233,7 @@ class VolumeManager:
         self._certificates = self._certificates or self._new_certificates()
         return await self._certificates.contents(pod, volume)
 
-    async def _ensure_token(self, pod: Object, source: Object) -> None:
+    async def _ensure_token(self, pod: v1.Pod, source: ReadOnlyObject) -> None:
         try:
             await self._tokens.ensure(pod, source)
         except ApiError as error:
@@ -244,7 +245,7 @@ class VolumeManager:
 
     @on_host()
     def mounts(
-        self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
+        self, pod: v1.Pod, container: v1.Container, environment: dict[str, str], *, recursive_supported: bool = False
     ) -> list[Mount]:
         """Return a container's mounts, and create the mount points of those that are nested.
 
@@ -277,7 +278,14 @@ class VolumeManager:
             raise config_error(f'cannot create a mount point for container "{container["name"]}": {error}') from None
 
     def _mount(
-        self, pod: Object, container: Object, volume: Object, mount: Object, sub_path: str, *, recursive: bool
+        self,
+        pod: v1.Pod,
+        container: v1.Container,
+        volume: ReadOnlyObject,
+        mount: v1.VolumeMount,
+        sub_path: str,
+        *,
+        recursive: bool,
     ) -> Mount:
         """Resolve one ``volumeMounts`` entry to its host path, read-only flag and propagation."""
         target = mount["mountPath"]
@@ -322,7 +330,7 @@ class VolumeManager:
             directories.append((outer, Planned(mount, self._host_backing(mount), implicit=True)))
         return directories
 
-    def devices(self, pod: Object, container: Object) -> list[Device]:
+    def devices(self, pod: v1.Pod, container: v1.Container) -> list[Device]:
         """Return the raw block devices for a container's ``volumeDevices``."""
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
         devices = []
@@ -331,10 +339,10 @@ class VolumeManager:
             devices.append(Device(device["devicePath"], str(source.path), "rm" if source.readonly else "rwm"))
         return devices
 
-    def variable(self, pod: Object, reference: Object) -> str | None:
+    def variable(self, pod: v1.Pod, reference: ReadOnlyObject) -> str | None:
         """Resolve a ``fileKeyRef``; return None if its file or key is missing. Raises ContainerFailure."""
         named = (v for v in pod["spec"].get("volumes") or [] if v["name"] == reference["volumeName"])
-        volume: Object | None = next(named, None)
+        volume: ReadOnlyObject | None = next(named, None)
         if volume is None or "emptyDir" not in volume:
             raise config_error(f"no emptyDir volume is named {reference['volumeName']!r}")
         return envfile.variable(str(self.path(pod, volume)), reference["path"], reference["key"])
@@ -369,7 +377,7 @@ class VolumeManager:
         return min((seconds for seconds in due if seconds is not None), default=None)
 
 
-def _sub_path(mount: Object, environment: dict[str, str]) -> str:
+def _sub_path(mount: v1.VolumeMount, environment: dict[str, str]) -> str:
     """Return a mount's subPath.
 
     Raises ContainerFailure if its expression names an unset or empty variable, which would give the container a
@@ -381,7 +389,7 @@ def _sub_path(mount: Object, environment: dict[str, str]) -> str:
     return mount.get("subPath") or expand(expression, environment)
 
 
-def _page_size(medium: str, pod: Object) -> int:
+def _page_size(medium: str, pod: v1.Pod) -> int:
     try:
         return hugepages.page_size(medium, pod)
     except ValueError as error:
@@ -397,12 +405,12 @@ def _readable_by_all(file: atomic.File) -> atomic.File:
     return replace(file, mode=file.mode | 0o444, user=None)
 
 
-def _payload_plugin(volume: Object) -> str:
+def _payload_plugin(volume: ReadOnlyObject) -> str:
     """Return the plugin name of a volume whose files the kubelet writes, or "" for any other volume."""
     return next((plugin for field, plugin in _PAYLOAD_PLUGINS.items() if field in volume), "")
 
 
-def _backing(volume: Object) -> Backing:
+def _backing(volume: ReadOnlyObject) -> Backing:
     return Backing.PAYLOAD if _payload_plugin(volume) else Backing.OTHER
 
 
@@ -411,12 +419,12 @@ def _is_covered(inner: Planned, outer: Planned, mounts: list[Planned]) -> bool:
     return any(outer.target in mount.target.parents and inner.target.is_relative_to(mount.target) for mount in mounts)
 
 
-def _is_external(volume: Object) -> bool:
+def _is_external(volume: ReadOnlyObject) -> bool:
     """Return whether a volume is backed by a claim, a CSI driver or NFS."""
     return any(kind in volume for kind in ("persistentVolumeClaim", "ephemeral", "csi", "nfs"))
 
 
-async def wait_for_references(references: ReferenceManager, pod: Object, timeout: float = 30.0) -> None:
+async def wait_for_references(references: ReferenceManager, pod: v1.Pod, timeout: float = 30.0) -> None:
     try:
         async with asyncio.timeout(timeout):
             await references.wait_synced(pod)

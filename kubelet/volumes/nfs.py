@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.volumes import mounting
 from minik8s.kubelet.volumes.payload import VolumeError
 
@@ -18,7 +18,7 @@ _SECONDS = 120.0
 _SERVER = re.compile(r"[A-Za-z0-9][-A-Za-z0-9._]*|\[?[0-9A-Fa-f:.]+(%[A-Za-z0-9]+)?\]?")
 
 
-def arguments(source: Object, target: Path, options: Sequence[str]) -> list[str]:
+def arguments(source: ReadOnlyObject, target: Path, options: Sequence[str]) -> list[str]:
     """Return the arguments of ``mount``. Raises VolumeError for an invalid server or path."""
     server = source["server"]
     path = source["path"]
@@ -30,7 +30,7 @@ def arguments(source: Object, target: Path, options: Sequence[str]) -> list[str]
     return ["-t", "nfs", *option_flags, f"{server}:{path}", str(target)]
 
 
-async def set_up(source: Object, target: Path, options: Sequence[str], *, readonly: bool) -> None:
+async def set_up(source: ReadOnlyObject, target: Path, options: Sequence[str], *, readonly: bool) -> None:
     """Mount an NFS export unless it is already mounted. Raises VolumeError or OSError."""
     if mounting.is_mounted(target):
         return

@@ -8,7 +8,7 @@ from functools import cache
 from pathlib import Path
 from typing import Literal
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.volumes.payload import VolumeError
 
@@ -36,7 +36,7 @@ def _mapped(kind: str) -> list[range]:
     return [range(int(first), int(first) + int(count)) for first, _, count in rows]
 
 
-async def set_volume_ownership(pod: Object, path: Path) -> None:
+async def set_volume_ownership(pod: v1.Pod, path: Path) -> None:
     """Apply the pod's ``fsGroup``, if it has one, to a volume according to its ``fsGroupChangePolicy``."""
     context = pod["spec"].get("securityContext") or {}
     group = context.get("fsGroup")

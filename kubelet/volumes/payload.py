@@ -4,14 +4,15 @@ import base64
 import functools
 from collections.abc import Callable, Collection, Mapping
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.environment import field_value, resource_value
 from minik8s.kubelet.container.security import common_user, fs_group
 from minik8s.kubelet.volumes.atomic import File
 
 Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namespace
-Token = Callable[[Object], str]  # a serviceAccountToken source -> a token
+Token = Callable[[ReadOnlyObject], str]  # a serviceAccountToken source -> a token
 
 DEFAULT_MODE = 0o644
 #: A volume's size limit in bytes: a pod could project one 1 MB Secret key ten thousand times.
@@ -36,7 +37,7 @@ class SizeBudget:
         return data
 
 
-def config_map(obj: Object | None, source: Object, name: str, default_mode: int) -> dict[str, File]:
+def config_map(obj: Object | None, source: ReadOnlyObject, name: str, default_mode: int) -> dict[str, File]:
     """Return the files of the ConfigMap ``obj``. If it is None, raise VolumeError unless ``source`` is optional."""
     if obj is None:
         if source.get("optional"):
@@ -51,7 +52,7 @@ def config_map(obj: Object | None, source: Object, name: str, default_mode: int)
     return _select_keys({**texts, **binary}, read, source, default_mode, "configmap", name)
 
 
-def secret(obj: Object | None, source: Object, name: str, default_mode: int) -> dict[str, File]:
+def secret(obj: Object | None, source: ReadOnlyObject, name: str, default_mode: int) -> dict[str, File]:
     """Return the files of the Secret ``obj``. If it is None, raise VolumeError unless ``source`` is optional."""
     if obj is None:
         if source.get("optional"):
@@ -62,7 +63,7 @@ def secret(obj: Object | None, source: Object, name: str, default_mode: int) -> 
 
 
 def _select_keys(
-    keys: Collection[str], read: Callable[[str], bytes], source: Object, default_mode: int, kind: str, name: str
+    keys: Collection[str], read: Callable[[str], bytes], source: ReadOnlyObject, default_mode: int, kind: str, name: str
 ) -> dict[str, File]:
     """Return the files for the keys in the source's ``items``, or for all keys. Only those are decoded."""
     items = source.get("items")
@@ -79,15 +80,18 @@ def _select_keys(
     return files
 
 
-def _mode(item: Object, default: int) -> int:
+def _mode(item: ReadOnlyObject, default: int) -> int:
     mode = item.get("mode")
     return default if mode is None else mode
 
 
-def downward_api(pod: Object, source: Object, default_mode: int, allocatable: dict[str, str]) -> dict[str, File]:
+def downward_api(
+    pod: v1.Pod, source: ReadOnlyObject, default_mode: int, allocatable: dict[str, str]
+) -> dict[str, File]:
     """Return the files of a downward API source: the pod's fields and its containers' resources."""
     status = pod.get("status") or {}
-    ips, hosts = ([entry["ip"] for entry in status.get(name) or []] for name in ("podIPs", "hostIPs"))
+    ips = [entry["ip"] for entry in status.get("podIPs") or []]
+    hosts = [entry["ip"] for entry in status.get("hostIPs") or []]
 
     @functools.cache
     def field(path: str) -> str:
@@ -109,8 +113,8 @@ def downward_api(pod: Object, source: Object, default_mode: int, allocatable: di
 
 
 def projected(
-    pod: Object,
-    volume: Object,
+    pod: v1.Pod,
+    volume: ReadOnlyObject,
     lookup: Lookup,
     token: Token,
     allocatable: dict[str, str],
@@ -136,7 +140,7 @@ def projected(
 
 
 def _projection(
-    pod: Object, source: Object, lookup: Lookup, token: Token, allocatable: dict[str, str], default_mode: int
+    pod: v1.Pod, source: ReadOnlyObject, lookup: Lookup, token: Token, allocatable: dict[str, str], default_mode: int
 ) -> dict[str, File]:
     if source.get("configMap") is not None:
         projection = source["configMap"]
@@ -152,7 +156,7 @@ def _projection(
     raise VolumeError(f"unsupported projected volume source: {', '.join(source)}")
 
 
-def _credential(pod: Object, data: bytes, default_mode: int) -> File:
+def _credential(pod: v1.Pod, data: bytes, default_mode: int) -> File:
     """Return a file that is restricted to the containers' user or the pod's fsGroup, if either is known."""
     user = common_user(pod)
     known = user is not None or fs_group(pod) is not None

@@ -3,7 +3,8 @@
 from pathlib import Path
 from typing import Protocol
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 
 class VolumePlugin(Protocol):
@@ -11,15 +12,15 @@ class VolumePlugin(Protocol):
 
     async def set_up(
         self,
-        pod: Object,
-        volume: Object,
+        pod: v1.Pod,
+        volume: ReadOnlyObject,
         persistent_volume: Object | None = None,
         *,
         claim: str = "",
         readonly: bool = False,
     ) -> Path: ...
 
-    async def refresh(self, pod: Object, volume: Object) -> None: ...
+    async def refresh(self, pod: v1.Pod, volume: ReadOnlyObject) -> None: ...
 
     def next_refresh_in(self, uid: str) -> float | None: ...
 

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.apimachinery import meta, volumes
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1, volumes
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.events import RecordEvent
@@ -57,7 +57,7 @@ class ClaimVolumes:
         self._volumes = client.resource("v1", "persistentvolumes")
         self._sources: dict[tuple[str, str], Source] = {}
 
-    def source(self, pod: Object, volume: Object) -> Source:
+    def source(self, pod: v1.Pod, volume: ReadOnlyObject) -> Source:
         """Return a volume's path and read-only flag. Call after ``set_up``."""
         return self._sources[pod["metadata"]["uid"], volume["name"]]
 
@@ -74,7 +74,7 @@ class ClaimVolumes:
         for key in [key for key in self._sources if key[0] == uid]:
             del self._sources[key]
 
-    async def set_up(self, pod: Object, volume: Object) -> None:
+    async def set_up(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:
         """Resolve and mount a volume, or refresh one that is set up. Raises ClaimError, VolumeError or OSError."""
         key = pod["metadata"]["uid"], volume["name"]
         if key in self._sources:
@@ -88,7 +88,7 @@ class ClaimVolumes:
             name = volumes.claims_of({**pod, "spec": {"volumes": [volume]}})[volume["name"]]
             self._sources[key] = await self._set_up_claim(pod, volume, name)
 
-    async def _set_up_claim(self, pod: Object, volume: Object, claim: str) -> Source:
+    async def _set_up_claim(self, pod: v1.Pod, volume: ReadOnlyObject, claim: str) -> Source:
         """Resolve a claim to its PersistentVolume, and set that up as a CSI, NFS, local or hostPath volume."""
         claim_key = f"{pod['metadata']['namespace']}/{claim}"
         try:
@@ -119,7 +119,7 @@ class ClaimVolumes:
         path = await _prepare(pod, persistent_volume, path)
         return Source(path, readonly or self.host.readonly(node_path))
 
-    def _local_directory(self, pod: Object, name: str) -> Path:
+    def _local_directory(self, pod: v1.Pod, name: str) -> Path:
         """Return the directory of a provisioned volume. Raises VolumeError if its data is missing.
 
         It is found by name. The path in the PersistentVolume may be that of the cluster from which this one was copied.
@@ -140,13 +140,13 @@ class ClaimVolumes:
             self._record_event(pod, "Warning", "VolumeRecreated", message)
         return path
 
-    async def _set_up_nfs(self, pod: Object, name: str, source: Object, options: Sequence[str] = ()) -> Source:
+    async def _set_up_nfs(self, pod: v1.Pod, name: str, source: ReadOnlyObject, options: Sequence[str] = ()) -> Source:
         path = self._layout.volume(meta.uid(pod), "nfs", name)
         readonly = bool(source.get("readOnly"))
         await nfs.set_up(source, path, options, readonly=readonly)
         return Source(path, readonly)
 
-    async def _volume_of(self, pod: Object, volume: Object, name: str) -> Object:
+    async def _volume_of(self, pod: v1.Pod, volume: ReadOnlyObject, name: str) -> Object:
         """Return the claim's PersistentVolume. Raises ClaimError unless the two are bound to each other."""
         claim = await self._claims.get(name, pod["metadata"]["namespace"])
         if "ephemeral" in volume and (problem := volumes.not_for_pod(pod, claim)):
@@ -173,21 +173,21 @@ class ClaimVolumes:
         return persistent_volume
 
 
-def _is_provisioned_locally(volume: Object) -> bool:
+def _is_provisioned_locally(volume: ReadOnlyObject) -> bool:
     path = (volume["spec"].get("local") or {}).get("path", "")
     is_ours = meta.annotations(volume).get(volumes.PROVISIONED_BY) == _LOCAL_PROVISIONER
     return is_ours and path.endswith(f"/local-volumes/{meta.name(volume)}")
 
 
-def _check_use(pod: Object, volume: str, mode: str) -> None:
+def _check_use(pod: v1.Pod, volume: str, mode: str) -> None:
     """Raise ClaimError if a Filesystem volume is listed in volumeDevices, or a Block volume in volumeMounts."""
     forbidden_field = "volumeDevices" if mode == "Filesystem" else "volumeMounts"
-    containers = [c for field in ("initContainers", "containers") for c in pod["spec"].get(field) or ()]
+    containers: list[ReadOnlyObject] = [*(pod["spec"].get("initContainers") or ()), *pod["spec"]["containers"]]
     if any(use["name"] == volume for container in containers for use in container.get(forbidden_field) or ()):
         raise ClaimError(f"volume {volume} has volumeMode {mode}, but is specified in {forbidden_field}")
 
 
-async def _prepare(pod: Object, volume: Object, path: Path) -> Path:
+async def _prepare(pod: v1.Pod, volume: ReadOnlyObject, path: Path) -> Path:
     """Check and prepare a hostPath or local PersistentVolume, and return the path to mount.
 
     Any path is allowed, since only administrators can create PersistentVolumes.

@@ -5,7 +5,8 @@ Upstream: ``pkg/kubelet/token``.
 
 import logging
 
-from minik8s.apimachinery.meta import Object, parse_time
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import Object, ReadOnlyObject, parse_time
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client
 
@@ -31,11 +32,11 @@ class TokenManager:
         self._tokens: dict[tuple[str, str, int], _Token] = {}
 
     @staticmethod
-    def _key(pod: Object, source: Object) -> tuple[str, str, int]:
+    def _key(pod: v1.Pod, source: ReadOnlyObject) -> tuple[str, str, int]:
         seconds = int(source.get("expirationSeconds") or _DEFAULT_SECONDS)
         return pod["metadata"]["uid"], source.get("audience") or "", seconds
 
-    async def ensure(self, pod: Object, source: Object) -> None:
+    async def ensure(self, pod: v1.Pod, source: ReadOnlyObject) -> None:
         """Request a token unless the cached one is fresh. If renewal fails, the old token is kept until it expires."""
         key = self._key(pod, source)
         token = self._tokens.get(key)
@@ -49,7 +50,7 @@ class TokenManager:
                 raise
             log.warning("token of pod %s not renewed", pod["metadata"]["name"], exc_info=True)
 
-    async def _request(self, pod: Object, key: tuple[str, str, int]) -> _Token:
+    async def _request(self, pod: v1.Pod, key: tuple[str, str, int]) -> _Token:
         """Create a TokenRequest for the pod's service account, bound to the pod."""
         _, audience, seconds = key
         meta = pod["metadata"]
@@ -69,10 +70,10 @@ class TokenManager:
         status = response["status"]
         return _Token(status["token"], issued, parse_time(status["expirationTimestamp"]))
 
-    def get(self, pod: Object, source: Object) -> str:
+    def get(self, pod: v1.Pod, source: ReadOnlyObject) -> str:
         return self._tokens[self._key(pod, source)].value
 
-    def expires(self, pod: Object, source: Object) -> float:
+    def expires(self, pod: v1.Pod, source: ReadOnlyObject) -> float:
         return self._tokens[self._key(pod, source)].expires
 
     def renewal_in(self, uid: str) -> float | None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from minik8s.apimachinery import v1
 from minik8s.componentbase.flags import flag
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Connecting, Logging
@@ -53,7 +54,7 @@ class _Network(RemoteNetwork):
 class _NodeFollower:
     """Sets up the pod network once the Node has a podCIDR, and keeps the routes to the other nodes' pods."""
 
-    def __init__(self, options: Options, nodes: Informer, network: RemoteNetwork) -> None:
+    def __init__(self, options: Options, nodes: Informer[v1.Node], network: RemoteNetwork) -> None:
         self._options = options
         self._nodes = nodes
         self._network = network
@@ -77,7 +78,8 @@ class _NodeFollower:
 
     async def _sync(self) -> None:
         name = self._options.hostname_override
-        cidrs = (self._nodes.get(name) or {}).get("spec", {}).get("podCIDRs")
+        node = self._nodes.get(name)
+        cidrs = node and node.get("spec", {}).get("podCIDRs")
         if not cidrs:
             return
         if not self._options.disable_default_cni:
@@ -113,7 +115,7 @@ async def run(options: Options) -> None:
     network = _Network(paths.home, live_sandboxes, images)
     health = HealthServer(options.healthz_bind_address, options.healthz_port, metrics=False)
     async with Client(Config.load(options.kubeconfig), user_agent="minik8s-cni") as client:
-        nodes = Informer(client.resource("v1", "nodes"), transform=without_managed_fields)
+        nodes: Informer[v1.Node] = Informer(client.resource("v1", "nodes"), transform=without_managed_fields)
         follower = _NodeFollower(options, nodes, network)
         health.add_check("network", lambda: follower.problem, ready_only=True)
         await health.start()

@@ -11,8 +11,8 @@ from functools import lru_cache
 from ipaddress import ip_address, ip_network
 from typing import NoReturn
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.hollowbehavior import Behavior
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import is_sidecar
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase.world import current_world
@@ -77,7 +77,7 @@ class HollowRuntime:
     runtime reads that from the pod. Statuses are replaced and never changed, so the kubelet's cache can share them.
     """
 
-    def __init__(self, defaults: Behavior, pod: Callable[[str], Object | None]) -> None:
+    def __init__(self, defaults: Behavior, pod: Callable[[str], v1.Pod | None]) -> None:
         self._defaults = defaults
         self._pod = pod
         self._sandboxes: dict[str, PodSandboxStatus] = {}
@@ -253,9 +253,9 @@ class HollowRuntime:
 
     # --- behavior
 
-    def _pod_of(self, container: Container) -> Object:
+    def _pod_of(self, container: Container) -> v1.Pod:
         sandbox = self._sandboxes[container.pod_sandbox_id]
-        return self._pod(sandbox.metadata.uid) or {"metadata": {}, "spec": {}}
+        return self._pod(sandbox.metadata.uid) or {"metadata": {}, "spec": {"containers": []}}
 
     def _behavior(self, container: Container) -> Behavior:
         """Return a container's behavior by its pod's current annotations. The defaults apply while one is invalid."""
@@ -306,7 +306,7 @@ class HollowRuntime:
         return ContainerStats(container.id, name, now, spent + increment, memory, memory, memory)
 
 
-def _planned_exit(pod: Object, name: str, behavior: Behavior) -> tuple[float, int] | None:
+def _planned_exit(pod: v1.Pod, name: str, behavior: Behavior) -> tuple[float, int] | None:
     """Return the seconds after which a container ends by itself and its exit code, or None if it runs on."""
     for container in pod["spec"].get("initContainers") or ():
         if container["name"] == name:

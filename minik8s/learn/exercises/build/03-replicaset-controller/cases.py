@@ -3,10 +3,10 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine, Iterator
-from typing import Any
+from typing import Any, cast
 from unittest.mock import patch
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.pods import is_active
 from minik8s.controllers.replicaset import ReplicaSetController
@@ -22,6 +22,10 @@ CONTROLLERS = "--controllers=replicaset-controller,serviceaccount-controller,nod
 POD_SPEC = {"terminationGracePeriodSeconds": 1, "containers": [{"name": "web", "image": "web"}]}
 #: More writes of pods than this, by the controller in one case, are a runaway.
 MAX_WRITES = 150
+
+
+def _is_active(recorded: Object) -> bool:
+    return is_active(cast(v1.Pod, recorded))  # the history holds every kind
 
 
 class Cluster:
@@ -44,7 +48,7 @@ class Cluster:
         if change.old is None and meta.controller_of(change.obj):
             self.created += 1
             self.story.say(f"    the controller creates {meta.name(change.obj)}")
-        elif change.old is not None and is_active(change.old) and not (change.new and is_active(change.new)):
+        elif change.old is not None and _is_active(change.old) and not (change.new and _is_active(change.new)):
             self.deleted += 1
             self.story.say(f"    {meta.name(change.obj)} is deleted")
 
@@ -54,7 +58,7 @@ class Cluster:
             self.simulation.loop.fail(Failure("The controller does not stop sending requests about pods."))
 
     def active(self) -> list[Object]:
-        return [pod for pod in self.simulation.history.list("Pod") if is_active(pod) and meta.controller_of(pod)]
+        return [pod for pod in self.simulation.history.list("Pod") if _is_active(pod) and meta.controller_of(pod)]
 
     def status(self) -> Object:
         return self.simulation.history.objects["ReplicaSet"]["default/web"]["status"]

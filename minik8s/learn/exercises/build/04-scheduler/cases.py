@@ -3,6 +3,7 @@
 from collections import Counter
 from random import Random
 
+from minik8s.apimachinery import v1
 from minik8s.learn.story import Story, case
 from minik8s.scheduler.algorithm import Algorithm
 from minik8s.scheduler.cache import Cache
@@ -45,7 +46,7 @@ class Cluster:
         self.story.say(f"{name} has {words(size)}" + "".join(f", and runs a pod with {words(r)}" for r in running))
         self.sizes[name] = {"pods": 110} | size
         self.pods[name] = list(running)
-        status = {"allocatable": quantities(self.sizes[name])}
+        status: v1.NodeStatus = {"allocatable": quantities(self.sizes[name])}
         node, _ = self.cache.set_node({"metadata": {"name": name}, "status": status})
         for requests in running:
             self.cache.assume(self.pod(requests), name)
@@ -53,7 +54,7 @@ class Cluster:
 
     def pod(self, requests: Amounts) -> PodInfo:
         self._count += 1
-        containers = [{"name": "main", "resources": {"requests": quantities(requests)}}]
+        containers: list[v1.Container] = [{"name": "main", "resources": {"requests": quantities(requests)}}]
         return PodInfo({"metadata": {"name": "pod", "uid": str(self._count)}, "spec": {"containers": containers}})
 
     def _node(self, name: str) -> NodeInfo:

@@ -1,8 +1,9 @@
 """Runs the kubelet's decisions against a model of a container runtime, and looks at what is running afterwards."""
 
 from random import Random
+from typing import Any
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri import api
@@ -24,9 +25,9 @@ class Pod:
         self.story = story
         self.policy = fields.get("restartPolicy", policy)
         probes = {kind.field: {"exec": {"command": ["true"]}} for kind in ProbeType}
-        self.containers: dict[str, Object] = {name: {"name": name, "image": "v1", **probes, **fields} for name in names}
-        spec = {"restartPolicy": policy, "containers": list(self.containers.values())}
-        self.object: Object = {"metadata": {"name": "web", "namespace": "default", "uid": "uid"}, "spec": spec}
+        self.containers: dict[str, Any] = {name: {"name": name, "image": "v1", **probes, **fields} for name in names}
+        spec: v1.PodSpec = {"restartPolicy": policy, "containers": list(self.containers.values())}
+        self.object: v1.Pod = {"metadata": {"name": "web", "namespace": "default", "uid": "uid"}, "spec": spec}
         metadata = api.PodSandboxMetadata("web", "uid", "default")
         self.sandbox = api.PodSandboxStatus("sandbox", metadata, api.SandboxState.READY, 0, {}, {})
         self.observed = ObservedPod("uid", [self.sandbox])
