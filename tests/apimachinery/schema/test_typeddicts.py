@@ -1,17 +1,22 @@
+import re
 import shutil
 import subprocess
 import sys
+import tomllib
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.schema import _typeddicts
+from tests.conftest import REPOSITORY
 
 MISSPELT = """\
 import v1
 
-def node_name(pod: v1.Pod) -> str:
-    return pod["spec"]["nodeNmae"]
-
-node_name(dict[str, object]())
+def use(pod: v1.Pod, node: v1.Node) -> v1.Pod:
+    print(pod["spec"]["nodeName"], pod["spec"]["nodeNmae"])
+    print((pod.get("status") or {}).get("phase"), (pod.get("status") or {}).get("pahse"))
+    print("labels" in pod["metadata"], "lables" not in pod["metadata"])
+    use(node, node)
+    return {**pod, "status": {"podIP": "", "podPI": ""}}
 """
 
 
@@ -23,9 +28,12 @@ def test_the_types_are_plain_dicts_at_run_time():
     assert v1.Pod is dict
 
 
-def test_mypy_rejects_a_misspelt_field_and_accepts_a_plain_dict(tmp_path):
+def test_mypy_rejects_misspelt_fields_and_an_object_of_another_kind(tmp_path):
     shutil.copy(_typeddicts.STUB, tmp_path)
+    (plugin,) = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["tool"]["mypy"]["plugins"]
+    (tmp_path / "mypy.ini").write_text(f"[mypy]\nplugins = {REPOSITORY / plugin}\n")
     command = [sys.executable, "-m", "mypy", "--no-site-packages", "-c", MISSPELT]
     output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
-    assert 'has no key "nodeNmae"' in output
-    assert "Found 1 error" in output
+    assert re.findall(r'key "(\w+)"', output) == ["nodeNmae", "pahse", "lables", "podPI"]
+    assert 'incompatible type "Node"; expected "Pod"' in output
+    assert "Found 5 errors" in output
