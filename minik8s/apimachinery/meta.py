@@ -227,7 +227,9 @@ def condition_is_true(obj: ReadOnlyObject, condition_type: str) -> bool:
     return condition is not None and condition.get("status") == "True"
 
 
-def set_condition(status: v1.StatusWithConditions | Object, condition: v1.Condition | Object, now: str | None = None) -> bool:
+def set_condition(
+    status: v1.StatusWithConditions | Object, condition: v1.Condition | Object, now: str | None = None
+) -> bool:
     """Add or replace a condition in ``status.conditions``. Return whether anything other than a timestamp changed.
 
     ``lastTransitionTime`` is updated only when the condition's status changes.
