@@ -135,14 +135,15 @@ def cluster_file():
 
 
 def deployments() -> str:
-    started = ", ".join(f"{name} (`{command}`)" for name, command in differences.COMMANDS.items())
+    started = "\n".join(f"- {name}: `{command}`" for name, command in differences.COMMANDS.items())
     rows = [
-        f"| {entry.subject} | {entry.on_native} | {', '.join(entry.deployments)}: {entry.instead} |"
+        f"| {entry.subject} | {entry.on_native} | {', '.join(entry.deployments)} | {entry.instead} |"
         for entry in differences.DIFFERENCES
     ]
-    table = "\n".join(["| | On native | Elsewhere |", "|---|---|---|", *rows])
-    introduction = f"`./mk8s test tests/behaviour` runs the same tests on {started}. They allow these differences."
-    return f"# Differences between deployments\n\n{NOTICE}\n\n{introduction}\n\n{table}\n"
+    table = "\n".join(["| | On native | Differs on | There |", "|---|---|---|---|", *rows])
+    introduction = f"`./mk8s test tests/behaviour` runs the same tests on each of these deployments:\n\n{started}"
+    parts = ("# Differences between deployments", NOTICE, introduction, "The tests allow these differences:", table)
+    return "\n\n".join(parts) + "\n"
 
 
 PAGES = {
