@@ -107,7 +107,7 @@ class Reflector(abc.ABC, Generic[ObjectT]):
     async def run(self) -> None:
         """List and watch until cancelled. API and transport errors are logged and retried with back-off."""
         delays = _RETRY.delays()
-        retries = RetryLog(log, self.resource.client.config.server)
+        retries = RetryLog(log, self.resource.client.config.server)  # does not log every repeat of a failure
         while True:
             try:
                 if not self.resource_version:
