@@ -14,6 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.staticpods import referenced_resource
 from minik8s.apiserver.admission._nodetokens import cached, check_audience
+from minik8s.apiserver.admission._podcertificates import check_request
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.node import GROUP, LEASE_NAMESPACE, PREFIX, node_name
 from minik8s.apiserver.context import Context
@@ -85,8 +86,6 @@ class NodeRestriction(Plugin):
             case "certificatesigningrequests.certificates.k8s.io", _:
                 return _check_signing_request(node, attributes)
             case "podcertificaterequests.certificates.k8s.io", _:
-                from minik8s.apiserver.admission._podcertificates import check_request
-
                 return await check_request(self._context, node, attributes)
         return None
 

@@ -1,5 +1,6 @@
 """Describers for Pods and pod templates."""
 
+from minik8s.apimachinery.jsonpath import JSONPath, show
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.formatting import controller, truth
 from minik8s.cli.describers.writer import PrefixWriter, age, long_time
@@ -207,8 +208,6 @@ def _field_of(pod: Object, path: str) -> str:
     """Return the value of a downward API field path in the pod, such as ``metadata.name``, ``status.podIP`` or one
     label.
     """
-    from minik8s.apimachinery.jsonpath import JSONPath, show
-
     field, bracket, key = path.partition("[")
     escaped = key.replace(".", "\\.")  # dots in a label key are not path separators
     values = JSONPath(f"{{.{field}{bracket}{escaped}}}").values(pod, missing_ok=True)

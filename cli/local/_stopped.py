@@ -5,6 +5,7 @@ import re
 from minik8s.cli.local.lookup import home_of
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults, lockouts
+from minik8s.cluster.operations.status import status_of
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.diagnosis import ComponentState, Survey
@@ -72,8 +73,6 @@ def overriding(states: States) -> list[str]:
 
 def readiness(config: Config, name: str) -> tuple[ComponentState, list[str]]:
     """Return the state of a component that runs, ``running`` or ``not ready``, and the cluster's own problems."""
-    from minik8s.cluster.operations.status import status_of
-
     home = home_of(config)
     assert home, "only a local cluster has components"
     report = status_of(home)

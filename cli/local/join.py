@@ -11,7 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import joined_node
 from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.local.lifecycle import print_columns
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import credentials
+from minik8s.cluster.operations import membership
+from minik8s.cluster.operations.up import UpOptions, up
+from minik8s.cluster.planning import machine
+from minik8s.cluster.planning.fullplan import full_plan
+from minik8s.cluster.processes import boot, control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
@@ -51,7 +58,6 @@ def join(argv: list[str]) -> int:
 def _join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
     from minik8s.cluster.operations import joining
-    from minik8s.cluster.processes import boot
 
     home = Home(options.name)
     progress = Progress()
@@ -85,10 +91,6 @@ def _join(options: JoinFlags) -> None:
 
 def _control_plane(home: Home) -> Spec:
     """Return the spec of the control plane that runs on this machine. Raises ClusterError."""
-    from minik8s.cluster.operations import membership
-    from minik8s.cluster.planning import machine
-    from minik8s.cluster.processes import control
-
     if not joined_node.has_joined(home):
         return membership.running(home)
     spec = Spec.load(home)
@@ -108,10 +110,7 @@ def _create(options: TokenCreateOptions) -> None:
     """Create a token, after reconfiguring the cluster for the machines that may join with it."""
     from cryptography import x509
 
-    from minik8s.cluster.certs import credentials
     from minik8s.cluster.machines import discovery, store, tokens, uploadcerts, wireguard
-    from minik8s.cluster.planning import machine
-    from minik8s.cluster.planning.fullplan import full_plan
 
     home = Home(selection.cluster(options.name))
     spec = _control_plane(home)
@@ -135,8 +134,6 @@ def _create(options: TokenCreateOptions) -> None:
         wireguard.public_key(home)  # create the key before the host agent needs it
         settings["wireguard"] = True
     if any(spec.settings.get(name) != value for name, value in settings.items()):
-        from minik8s.cluster.operations.up import UpOptions, up
-
         spec = up(UpOptions(home.name, settings=settings), Progress(quiet=True)).spec
 
     key = uploadcerts.new_key() if options.control_plane else ""
@@ -159,7 +156,6 @@ def list_(argv: list[str]) -> int:
 
 
 def _list(options: NameOptions) -> None:
-    from minik8s.cli.local.lifecycle import print_columns
     from minik8s.cluster.machines import tokens
 
     home = Home(selection.cluster(options.name))

@@ -11,9 +11,13 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import up_config
+from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
+from minik8s.cluster.machines import joinedhost
+from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import origin
+from minik8s.cluster.providers.registry import provider_of, store_members
+from minik8s.cluster.state import failure, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -32,7 +36,6 @@ def has_joined(home: Home) -> bool:
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
     """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
     from minik8s.cluster.operations import faults, joining, lockouts
-    from minik8s.cluster.providers.registry import provider_of
 
     faults.end_all(home, progress)
     try:
@@ -76,9 +79,7 @@ def leave(home: Home, *, purge: bool = False) -> bool:
         return False
     import asyncio
 
-    from minik8s.cluster.machines import joinedhost
     from minik8s.cluster.operations import joining, membership
-    from minik8s.cluster.planning import machine
 
     try:
         with joinedhost.api_reachable(spec, home) if spec.host_is_node else contextlib.nullcontext():
@@ -97,8 +98,6 @@ def leave(home: Home, *, purge: bool = False) -> bool:
 
 
 def _drain(home: Home, spec: Spec) -> None:
-    from minik8s.cli.root import run
-
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", "--timeout=60s"]
     if spec.node_names:
         run("drain", [*spec.node_names, *flags, f"--kubeconfig={home.own_kubeconfig}"])
@@ -107,8 +106,6 @@ def _drain(home: Home, spec: Spec) -> None:
 def set_aside(home: Home) -> None:
     """Free the cluster's name on a stopped machine that has left, and say where its data is."""
     from minik8s.cluster.operations import down
-    from minik8s.cluster.providers.registry import store_members
-    from minik8s.cluster.state import failure
 
     with failure.exclusively(home, Progress().note):
         has_member = bool(store_members(home))

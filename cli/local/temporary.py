@@ -12,11 +12,13 @@ import subprocess
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local import _faultflags, lifecycle
+from minik8s.cli.local import _apparmor, _faultflags, lifecycle, up_config
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, report, up_options
 from minik8s.cluster.operations import temporary
+from minik8s.cluster.operations.up import Result
 from minik8s.cluster.progress import Progress
+from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import WithFlags
@@ -50,17 +52,12 @@ def main(argv: list[str]) -> int:
     try:
         return _with_cluster(options, command, argv[:dash])
     except Exception as error:
-        from minik8s.cli.local import _apparmor
-
         _apparmor.offer_profile(error)
         return report(error)
 
 
 def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> int:
     """Start the cluster, run the command, and remove the cluster. ``flags`` are the arguments before ``--``."""
-    from minik8s.cli.local import up_config
-    from minik8s.cluster.operations.up import Result
-
     start = up_config.read(options)
     progress = Progress(sys.stderr)
     deadline = deadline_of(options)
@@ -87,7 +84,6 @@ def _run_with_faults(
 ) -> int:
     """Run the command under random faults, and print what struck. If it fails, also print how to repeat the run."""
     from minik8s.cluster.operations import apifaults
-    from minik8s.kubeclient.wire import TransportError
 
     client = apifaults.FaultClient(cluster.home)
     spared = _faultflags.spared(options)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from minik8s.cluster.certs import remote_access
+from minik8s.cluster.planning.config.upstreamflag import parse
 from minik8s.cluster.state import selection
 
 if TYPE_CHECKING:
@@ -68,16 +70,12 @@ def upstream(options: ClusterFlags) -> dict[str, str]:
     """Return the binaries that ``--upstream`` names, by component. Raises ClusterError."""
     if not (arguments := getattr(options, "upstream", None)):
         return {}
-    from minik8s.cluster.planning.config.upstreamflag import parse
-
     return parse(arguments)
 
 
 def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
     """Once the cluster is up, print the kubeconfig for remote access and install the boot unit, if requested."""
     if result.spec.settings.get("hosts"):
-        from minik8s.cluster.certs import remote_access
-
         progress.done(f"other machines reach it with {remote_access.kubeconfig(result.home, result.spec)}")
     if options.boot and "compose" in result.spec.settings:
         progress.note("--boot installs no unit: this cluster starts whenever Docker does")

@@ -18,6 +18,7 @@ from minik8s.diagnosis import containers, diagnose
 from minik8s.diagnosis import pods as pod_rules
 from minik8s.diagnosis import workloads as workload_rules
 from minik8s.diagnosis.reader import events_about
+from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client
@@ -104,8 +105,6 @@ class _Waiter:
 
     async def run(self) -> bool:
         """Return True once no workload is pending, or False after explaining why one will not start."""
-        from minik8s.kubeclient import ApiError, TransportError
-
         began = time.monotonic()
         inspected = began
         while True:

@@ -8,6 +8,7 @@ and turns every expected failure into one ``error:`` line and exit code 1.
 from __future__ import annotations
 
 import gc
+import json
 import os
 import sys
 from collections.abc import Callable, Coroutine
@@ -15,6 +16,10 @@ from functools import cached_property, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_error
+from minik8s.cluster import ClusterError
+from minik8s.cluster.state import origin, selection
+from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
+from minik8s.componentbase.formats.reader import ReadError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import ConnectionOptions, GlobalOptions
@@ -57,9 +62,6 @@ def kubeconfig_path(options: GlobalOptions) -> str | None:
         return options.kubeconfig
     if os.environ.get("KUBECONFIG") and not options.cluster_name:
         return None
-    from minik8s.cluster import ClusterError
-    from minik8s.cluster.state import origin, selection
-
     home = os.environ.get("MK8S_HOME") or os.path.expanduser("~/.mk8s")
     try:
         name = selection.cluster(options.cluster_name or None, "--cluster-name")
@@ -232,8 +234,6 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
     from minik8s.cli.util.clientconfig import load_config
     from minik8s.componentbase.auth.kubeconfig import ConfigError, NoKubeconfig
-    from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
-    from minik8s.componentbase.formats.reader import ReadError
     from minik8s.kubeclient.rest import ApiError
     from minik8s.kubeclient.wire import TransportError
 
@@ -271,6 +271,4 @@ def pretty_json(value: Any, *, sort: bool = True) -> str:
 
     Keys are sorted unless ``sort`` is false, which keeps the field order of manifests built by ``mk8s create``.
     """
-    import json
-
     return json.dumps(value, indent=4, sort_keys=sort, ensure_ascii=False)

@@ -10,6 +10,7 @@ import orjson
 
 from minik8s.apimachinery.addresses import address as parsed
 from minik8s.componentbase.host import statefile
+from minik8s.componentbase.linux.conntrack import Conntrack
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.cri.api import PortMapping
 from minik8s.kubelet.network import iptables, sysctl
@@ -55,8 +56,6 @@ def _decode(data: bytes) -> tuple[str, list[PortMapping]]:
 
 async def _delete_flows(ports: set[int], version: int) -> None:
     """Delete the conntrack entries of UDP flows to these ports of the node's own addresses. Raises OSError."""
-    from minik8s.componentbase.linux.conntrack import Conntrack
-
     with Rtnetlink() as netlink:
         node_ips = {address.ip for _, address in netlink.addresses(version)}
     with Conntrack(version) as conntrack:

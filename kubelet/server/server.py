@@ -8,7 +8,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 from starlette.applications import Starlette
@@ -26,14 +26,12 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container.spec import container_statuses
 from minik8s.kubelet.cri.api import ContainerState
 from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams
+from minik8s.kubelet.server._images import ArchiveLoader
 from minik8s.kubelet.server.auth import AuthFilter, Denied
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.logs import read as read_log
 from minik8s.kubelet.server.lookup import RequestError, find, running_container
-
-if TYPE_CHECKING:
-    from minik8s.kubelet.server._images import ArchiveLoader
 
 log = logging.getLogger(__name__)
 
@@ -169,8 +167,6 @@ class KubeletServer:
         return await _sockets.answer(self._kubelet, request)
 
     async def _image_archive(self, request: Request) -> Response:
-        from minik8s.kubelet.server._images import ArchiveLoader
-
         self._archives = self._archives or ArchiveLoader(self._kubelet.options)
         return await self._archives.answer(request)
 

@@ -14,6 +14,7 @@ import orjson  # noqa: F401 - worth its import in a long-lived process; formats.
 
 from minik8s.componentbase.net import keepalive, socketerror
 from minik8s.componentbase.world import current_world
+from minik8s.kubeclient import tunnel
 from minik8s.kubeclient.wire import (
     CONNECT_TIMEOUT,
     ConnectError,
@@ -323,8 +324,6 @@ async def route(proxy_url: str, host: str, port: int) -> dict[str, Any]:
     """
     if not proxy_url:
         return {"host": host, "port": port}
-    from minik8s.kubeclient import tunnel
-
     return {"host": None, "port": None, "sock": await asyncio.to_thread(tunnel.connect, proxy_url, host, port)}
 
 

@@ -19,6 +19,8 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import up
+from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.home import Home, flock
@@ -179,8 +181,6 @@ class Course:
     @property
     def runs_natively(self) -> bool:
         """Whether a cluster with pods can run directly on this machine, and so from any copy of the package."""
-        from minik8s.cluster.operations import up
-
         return system.LINUX and not up._needs_compose(up.UpOptions(self.home.name))
 
     def lab(self) -> "Lab":
@@ -209,8 +209,6 @@ class Course:
 
     def start_cluster(self, progress: Progress) -> None:
         """Run ``up``, which also ends pauses and partitions."""
-        from minik8s.cluster.operations import up
-
         options = up.UpOptions(self.home.name, nodes=2, etcd=3, provider=self._provider or None)
         if not options.provider and not self.home.exists() and up._needs_compose(options):
             options.provider = "compose"
@@ -219,8 +217,6 @@ class Course:
 
     def remove_cluster(self) -> bool:
         """Stop the cluster and delete its data. Return False if there was none."""
-        from minik8s.cluster.operations.down import take_down
-
         if not self.home.path.exists():
             return False
         self.mark_modified()

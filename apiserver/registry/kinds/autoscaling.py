@@ -12,6 +12,7 @@ from minik8s.apimachinery.schema import DecodeError, decode, schema_of_kind
 from minik8s.apimachinery.table import Column
 from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
 from minik8s.apimachinery.validation.rules import Field, Items, Table
+from minik8s.apiserver.registry.kinds._hpa_annotations import from_annotation, to_annotation
 from minik8s.apiserver.registry.kinds.templated import validate_non_negative
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy, age
 
@@ -295,8 +296,6 @@ def to_v1(hpa: Object) -> Object:
     """
     if hpa.get("apiVersion") == _V1:
         return hpa
-    from minik8s.apiserver.registry.kinds._hpa_annotations import to_annotation  # few clients use v1
-
     spec = dict(hpa.get("spec") or {})
     status = dict(hpa.get("status") or {})
     annotations = dict(hpa["metadata"].get("annotations") or {})
@@ -370,8 +369,6 @@ def _decode_annotation(field: str, text: str | None) -> Any:
     schema = schema_of_kind("autoscaling", "v2", "HorizontalPodAutoscaler")
     if text is None or schema is None:
         return None
-    from minik8s.apiserver.registry.kinds._hpa_annotations import from_annotation
-
     parent = schema.fields["spec" if field in ("metrics", "behavior") else "status"].schema
     try:
         return decode(parent.fields[field].schema, from_annotation(field, orjson.loads(text)))[0]

@@ -23,6 +23,7 @@ from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import _following, controlplanes, joinedhost, routing, storepeers
 from minik8s.cluster.machines.hostnetwork import HostNetwork
 from minik8s.cluster.planning import machine
+from minik8s.cluster.planning.plan import api_sans
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
@@ -159,8 +160,6 @@ class JoinController:
 
 def local_names(spec: Spec) -> set[str]:
     """Return the names and addresses of this host and its API server, which no node's certificate may claim."""
-    from minik8s.cluster.planning.plan import api_sans
-
     links = json.loads(network.run(["ip", "-json", "-4", "addr", "show"]))
     addresses = set()
     for link in links:

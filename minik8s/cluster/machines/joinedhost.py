@@ -10,11 +10,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import credentials, remote_access
 from minik8s.cluster.planning import machine
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.joined import is_control_plane, local_view, plan
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
+from minik8s.kubeclient import Client, Config
 
 
 def ensure_certificates(spec: Spec, home: Home) -> list[str]:
@@ -35,7 +38,6 @@ async def renew_certificates(spec: Spec, home: Home, now: datetime.datetime) -> 
     """Replace the certificates that expire soon, are damaged, or lack an address of ``spec``. Return their names."""
     from minik8s.cluster.certs import credentials, keyfiles
     from minik8s.cluster.machines import csr
-    from minik8s.kubeclient import Client, Config
 
     if is_control_plane(spec):
         return credentials.write(spec, home, plan(spec, home))
@@ -56,9 +58,6 @@ async def renew_certificates(spec: Spec, home: Home, now: datetime.datetime) -> 
 
 def write_credentials(spec: Spec, home: Home) -> None:
     """On any control plane, issue the certificates that ``spec`` needs, and write its kubeconfigs."""
-    from minik8s.cluster.certs import credentials, remote_access
-    from minik8s.cluster.planning.fullplan import full_plan
-
     if machine.is_control_plane(spec):
         credentials.write(spec, home, full_plan(spec, home))
         remote_access.kubeconfig(home, spec)

@@ -11,22 +11,20 @@ import datetime
 import secrets
 import string
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 
 from minik8s.apimachinery import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
-from minik8s.cluster.machines import controlplanes, sharedsettings, uploadcerts, wireguard
+from minik8s.cluster.machines import controlplanes, routing, sharedsettings, uploadcerts, wireguard
 from minik8s.cluster.machines.topology import annotation
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
-
-if TYPE_CHECKING:
-    from minik8s.kubeclient import Client
+from minik8s.kubeclient import ApiError, Client, Config
 
 GROUP = "system:bootstrappers:kubeadm:default-node-token"
 #: The ConfigMap with the cluster's network configuration and the workers' settings. Only nodes may read it.
@@ -88,7 +86,7 @@ def address(spec: Spec) -> str:
     return machine.address(spec)
 
 
-async def ensure_bootstrap_objects(client: "Client", home: Home, spec: Spec) -> None:
+async def ensure_bootstrap_objects(client: Client, home: Home, spec: Spec) -> None:
     """Create or update the ConfigMaps and RBAC objects that machines need, except ``cluster-info``. Idempotent."""
     for api_version, plural, obj in _objects(home, machine.view(spec)):
         await _ensure(client, api_version, plural, obj)
@@ -121,7 +119,7 @@ def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]
     yield from _rbac_objects()
 
 
-async def share_with_workers(client: "Client", shared: sharedsettings.Shared) -> None:
+async def share_with_workers(client: Client, shared: sharedsettings.Shared) -> None:
     """Put the part of the cluster's settings that concerns workers where they can read it.
 
     The digest of all settings tells the other control planes when to read the store.
@@ -165,9 +163,7 @@ def _subject(kind: str, name: str) -> dict[str, str]:
     return {"apiGroup": _RBAC, "kind": kind, "name": name}
 
 
-async def _ensure(client: "Client", api_version: str, plural: str, obj: dict[str, Any]) -> None:
-    from minik8s.kubeclient import ApiError
-
+async def _ensure(client: Client, api_version: str, plural: str, obj: dict[str, Any]) -> None:
     api = client.resource(api_version, plural)
     metadata = obj["metadata"]
     try:
@@ -233,9 +229,7 @@ def _format_ttl(seconds: float) -> str:
     return str(datetime.timedelta(seconds=int(seconds))) if seconds else "<invalid>"
 
 
-def _admin(home: Home) -> "Client":
-    from minik8s.kubeclient import Client, Config
-
+def _admin(home: Home) -> Client:
     return Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-token")
 
 
@@ -244,8 +238,6 @@ async def create(home: Home, spec: Spec, token_secret: dict[str, Any], certifica
 
     With a ``certificate_key``, also upload the encrypted CA keys for a joining control plane.
     """
-    from minik8s.kubeclient import ApiError
-
     token_id = token_secret["stringData"]["token-id"]
     async with _admin(home) as client:
         await ensure_bootstrap_objects(client, home, spec)
@@ -289,8 +281,6 @@ async def check_wireguard(home: Home, spec: Spec, *, for_control_plane: bool, wi
 
     ``will_switch`` says that :func:`switch_to_wireguard` follows, so that only the machines without the tools count.
     """
-    from minik8s.cluster.machines import routing
-
     async with _admin(home) as client:
         nodes = (await client.resource("v1", "nodes").list())["items"]
         planes = await controlplanes.listed(client)
@@ -300,8 +290,6 @@ async def check_wireguard(home: Home, spec: Spec, *, for_control_plane: bool, wi
 
 async def switch_to_wireguard(home: Home, spec: Spec) -> list[str]:
     """Ask the machines that joined without WireGuard to use it. Return the nodes of those that have the tools."""
-    from minik8s.cluster.machines import routing
-
     async with _admin(home) as client:
         nodes = (await client.resource("v1", "nodes").list())["items"]
         await _ensure(client, "v1", "configmaps", _config_map("kube-system", NETWORK, {wireguard.FOR_ALL: "true"}))
@@ -317,8 +305,6 @@ async def listed(home: Home) -> list[dict[str, Any]]:
 
 
 async def delete(home: Home, identity: str) -> None:
-    from minik8s.kubeclient import ApiError
-
     async with _admin(home) as client:
         try:
             await client.resource("v1", "secrets").delete(f"{tokens.PREFIX}{identity}", tokens.NAMESPACE)

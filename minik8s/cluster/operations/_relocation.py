@@ -10,6 +10,7 @@ import subprocess
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
+from minik8s.cluster.machines import storepeers
 from minik8s.cluster.planning import federation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members
@@ -155,7 +156,6 @@ def _forget_processes(home: Home) -> None:
 
 
 def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool) -> None:
-    from minik8s.cluster.machines import storepeers
     from minik8s.cluster.operations import _flagfiles, rejoin
 
     _flagfiles.relocate(spec, home, former, progress, is_copy=is_copy)

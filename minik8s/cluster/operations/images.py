@@ -4,6 +4,7 @@
 engine with ``docker save`` or ``podman save``, like ``kind load docker-image``.
 """
 
+import asyncio
 import os
 import shutil
 import subprocess
@@ -13,6 +14,11 @@ from pathlib import Path
 from typing import IO
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import rootless
+from minik8s.cluster.machines.sharedimages import Archive
+from minik8s.cluster.operations import _imagecopies, membership
+from minik8s.cluster.planning import machine
+from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
@@ -36,8 +42,6 @@ def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
 
     On a control plane that other machines have joined or can join, ``load`` and ``build`` also give them the image.
     """
-    from minik8s.cluster.planning import machine
-
     spec = provider_of(home).spec
     verb = arguments[0]
     if not machine.is_control_plane(spec):
@@ -57,7 +61,6 @@ def _shares_images(home: Home, spec: Spec) -> bool:
     if not spec.settings.get("hosts"):
         return False
     from minik8s.cluster.machines import tokens
-    from minik8s.cluster.operations import membership
 
     try:
         tokens.joinable(membership.running(home))
@@ -67,10 +70,6 @@ def _shares_images(home: Home, spec: Spec) -> bool:
 
 
 def _remove_and_withdraw(home: Home, arguments: tuple[str, ...], record: IO[str]) -> int:
-    import asyncio
-
-    from minik8s.cluster.operations import _imagecopies
-
     code = _run_here(home, (f"--record={record.name}", *arguments), None)
     if names := record.read().split():
         asyncio.run(_imagecopies.withdraw(home, names))
@@ -78,11 +77,6 @@ def _remove_and_withdraw(home: Home, arguments: tuple[str, ...], record: IO[str]
 
 
 def _run_and_share(home: Home, spec: Spec, arguments: tuple[str, ...], stdin: int | None, record: IO[str]) -> int:
-    import asyncio
-
-    from minik8s.cluster.machines.sharedimages import Archive
-    from minik8s.cluster.operations import _imagecopies
-
     verb, *flags, source = arguments
     command = (f"--record={record.name}", verb, *flags)
     with failure.explained(home), tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
@@ -125,8 +119,6 @@ def _run_here(home: Home, arguments: tuple[str, ...], stdin: int | None) -> int:
     spec = provider_of(home).spec
     if "upstream" not in spec.settings:
         return _run_on(home, default_store, arguments, stdin)
-    from minik8s.cluster.planning._upstream import selection
-
     nodes = selection.nodes_with(spec, "kubelet")
     stores = {f"on {node}:": [f"--engine={selection.runtime_endpoint(home, node)}"] for node in nodes}
     if not nodes or nodes != spec.node_names:
@@ -154,8 +146,6 @@ def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int
 
     if not provider_of(home).spec.rootless:
         return work()
-    from minik8s.cluster.host.networking import rootless
-
     return rootless.inside(home, work)
 
 

@@ -11,12 +11,18 @@ from dataclasses import dataclass, field
 from typing import cast
 from urllib.parse import urlsplit
 
+from cryptography import x509
+
 from minik8s.apimachinery import names as naming
+from minik8s.apimachinery.meta import parse_time
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.machines import joinedhost, routing, wireguard
-from minik8s.cluster.operations import _relocation, _settings, rejoin
+from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, wireguard
+from minik8s.cluster.machines.supervisor import MODULE
+from minik8s.cluster.operations import _relocation, _settings, down, rejoin
+from minik8s.cluster.operations.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.planning import apibalancer, joined, machine
 from minik8s.cluster.planning._options import UpOptions
 from minik8s.cluster.planning.overrides import MODULES
@@ -26,6 +32,7 @@ from minik8s.cluster.state import failure, inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Settings, Spec
 from minik8s.componentbase.host import statefile, system
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 _RESERVED_NAMES = re.compile(r"node-\d+")
 
@@ -72,8 +79,6 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
             return _join_again(home, options, progress)
         if routing.is_node():
             raise ClusterError("this machine is a node of some cluster already: it has the bridge cbr0")
-        from minik8s.cluster.machines import bootstrap, discovery
-
         server, first = _resolve_server(options.server)
         authority = discovery.find(server, options.token, options.pins)
         progress.done(f"found the cluster at {server}: its CA and the token are verified")
@@ -96,12 +101,6 @@ def _join_again(home: Home, options: JoinOptions, progress: Progress) -> Spec:
 
     A cluster that was restored from a backup of the worker's counts as the same, although it may have another CA.
     """
-    from cryptography import x509
-
-    from minik8s.cluster.certs import keyfiles
-    from minik8s.cluster.machines import bootstrap, discovery
-    from minik8s.cluster.operations import down
-
     spec = Spec.load(home)
     has_one = f"this machine has a cluster {options.name} already"
     refusal = f"{has_one}: choose another --name, or mk8s down --purge"
@@ -169,8 +168,6 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
 
 
 def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
-    from minik8s.cluster.machines.supervisor import MODULE
-
     network.enable_forwarding()
     [node] = spec.node_names
     if "wireguard" in spec.settings["joined"]:  # the kubelet listens on the WireGuard address
@@ -202,8 +199,6 @@ def reconfigure(home: Home, spec: Spec, options: UpOptions, progress: Progress) 
 
 
 def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
-    from minik8s.cluster.machines import store
-
     settings = spec.settings["joined"]
     voters = asyncio.run(store.promote(home, settings["store"], joined.peer_url(spec)))
     settings["votes"] = True
@@ -217,10 +212,6 @@ async def _await_ready(home: Home, node: str, began: float, timeout: float) -> N
     """Wait until the Node is Ready and its Lease was renewed after ``began``, which proves that the new kubelet is
     running.
     """
-    from minik8s.apimachinery.meta import parse_time
-    from minik8s.cluster.operations.readiness import is_ready
-    from minik8s.kubeclient import ApiError, Client, Config, TransportError
-
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-join") as client:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout):
@@ -238,8 +229,6 @@ async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
     """Wait until all of this host's processes are healthy. A Node is Ready without its proxy, but then has no DNS or
     Services.
     """
-    from minik8s.cluster.operations.readiness import all_healthy, describe_unhealthy
-
     plan = joined.plan(spec, home)
     try:
         async with asyncio.timeout(timeout):
@@ -250,9 +239,6 @@ async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
 
 async def leave_store(home: Home) -> None:
     """Remove this host's member from the etcd cluster, if the host is a control plane."""
-    from minik8s.cluster.machines import store
-    from minik8s.kubeclient import ApiError, TransportError
-
     spec = Spec.load(home)
     if machine.members(spec):
         [node] = spec.node_names
@@ -279,8 +265,6 @@ async def request_node_deletion(home: Home) -> None:
 
 
 async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
-    from minik8s.kubeclient import ApiError, Client, Config, TransportError
-
     [node] = Spec.load(home).node_names
     try:
         async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-down", timeout=5.0) as client:

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any
 from minik8s.apimachinery import hollow, meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.machines import controlplanes, store, storepeers
+from minik8s.cluster.operations._machines import is_serving
 from minik8s.cluster.planning import machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of
@@ -55,8 +57,6 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
 
     Raises ClusterError if there is no such node, if the cluster needs it, or if its machine still runs.
     """
-    from minik8s.cluster.operations._machines import is_serving
-
     nodes = {meta.name(obj): obj for obj in await _list(home, "nodes")}
     if node in nodes and hollow.LABEL in meta.labels(nodes[node]):
         raise ClusterError(
@@ -87,8 +87,6 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
 
 async def _other_control_plane(client: Client, spec: Spec, name: str) -> "ControlPlane | None":
     """Return the control plane with this name or node, unless it is this machine."""
-    from minik8s.cluster.machines import controlplanes
-
     others = [plane for plane in await controlplanes.listed(client) if plane.name != machine.name(spec)]
     return next((plane for plane in others if name in (plane.name, *plane.nodes)), None)
 
@@ -141,8 +139,6 @@ async def delete_node(home: Home, node: str) -> list[str]:
     """Delete a Node and this host's route to its pods. If it is another control plane's, remove that whole machine:
     its store members, its other nodes and its entry. Return the names of what was removed. Repeating this is safe.
     """
-    from minik8s.cluster.machines import controlplanes
-
     spec = provider_of(home).spec
     async with _admin(home) as client:
         plane = await _other_control_plane(client, spec, node)
@@ -170,8 +166,6 @@ async def _delete_nodes(client: Client, names: list[str]) -> None:
 
 async def _remove_members(home: Home, spec: Spec, names: list[str]) -> list[str]:
     """Remove those of these members that the store has, through another if one has a quorum. Return their names."""
-    from minik8s.cluster.machines import store, storepeers
-
     if not spec.admits_control_planes or not machine.members(spec):
         return []
     await storepeers.refresh(home, spec)
@@ -188,8 +182,6 @@ async def _remove_members(home: Home, spec: Spec, names: list[str]) -> list[str]
 
 async def other_control_planes(home: Home) -> list[str]:
     """List the control planes besides this machine. Raises ClusterError if they are silent, or have excluded it."""
-    from minik8s.cluster.machines import controlplanes, storepeers
-
     spec = Spec.load(home)
     record = storepeers.load(home)
     if reason := await storepeers.exclusion(home, record, await storepeers.views(home, record.others)):
@@ -202,8 +194,6 @@ async def other_control_planes(home: Home) -> list[str]:
 
 async def withdraw(home: Home) -> None:
     """Take this drained control plane out of the cluster: its nodes, its entry, and last its store members."""
-    from minik8s.cluster.machines import controlplanes
-
     spec = Spec.load(home)
     if control.supervisor_alive(home):  # or these would register it again
         control.ask_once(home, {"do": "remove", "names": ["keeper", *(f"kubelet-{node}" for node in spec.node_names)]})

@@ -4,7 +4,8 @@ import asyncio
 import os
 import time
 from collections.abc import Awaitable, Callable, Container
-from typing import TYPE_CHECKING, Any
+from datetime import datetime
+from typing import Any
 
 from minik8s.apimachinery.hollow import LABEL
 from minik8s.cluster import ClusterError
@@ -15,14 +16,14 @@ from minik8s.cluster.operations._storewatch import StoreWatch
 from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.processes import control
+from minik8s.cluster.processes.health import HealthClient, peak_memory
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import _switching as switching
 from minik8s.cluster.providers.registry import provider_for, provider_of
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-
-if TYPE_CHECKING:
-    from minik8s.kubeclient import Client
+from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
 
 #: A process that is restarted this often while ``up`` waits will not recover by itself.
 _MAX_RESTARTS = 3
@@ -56,8 +57,6 @@ async def _await_usable(
     spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], deadline: Deadline, progress: Progress
 ) -> None:
     """Run the stages of the wait, together with the tasks that end it early with a diagnosis."""
-    from minik8s.kubeclient import Client, Config
-
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-up") as client:
         store = StoreWatch(spec, home, progress)
         tasks = [
@@ -86,7 +85,7 @@ async def _await_stages(
     plan_: Plan,
     began: float,
     alive: set[str],
-    client: "Client",
+    client: Client,
     deadline: Deadline,
     progress: Progress,
     excused: Container[str],
@@ -94,8 +93,6 @@ async def _await_stages(
     has_upstream_api = any(selection.program_of(spec, name) for name in spec.api_names)
     async with progress.spinning("waiting for the API server"):
         if has_upstream_api:
-            from minik8s.cluster.providers import _switching as switching
-
             additions = await switching.additions(spec)  # this takes a second, and the server takes several
         await _api_ready(client)
     deadline.extend()
@@ -137,8 +134,6 @@ def _poll_interval(began: float, shortest: float) -> float:
 
 async def _until_answered(step: Callable[[], Awaitable[None]]) -> None:
     """Repeat an idempotent step while its requests get no answer: a server that has just started may stall."""
-    from minik8s.kubeclient import TransportError
-
     while True:
         try:
             return await step()
@@ -146,9 +141,7 @@ async def _until_answered(step: Callable[[], Awaitable[None]]) -> None:
             await asyncio.sleep(0.5)
 
 
-async def _api_ready(client: "Client") -> None:
-    from minik8s.kubeclient import ApiError, TransportError
-
+async def _api_ready(client: Client) -> None:
     began = time.monotonic()
     while True:
         try:
@@ -159,14 +152,12 @@ async def _api_ready(client: "Client") -> None:
 
 
 async def _nodes_ready(
-    spec: Spec, client: "Client", began: float, alive: set[str], deadline: Deadline
+    spec: Spec, client: Client, began: float, alive: set[str], deadline: Deadline
 ) -> list[dict[str, Any]]:
     """Wait until all nodes are Ready with a live kubelet and the default ServiceAccount exists. Return the Nodes.
 
     Nodes that wait for a network plugin of the user's need only be registered.
     """
-    from minik8s.kubeclient import InformerFactory
-
     informers = InformerFactory(client)
     nodes = informers.informer("v1", "nodes", label_selector=f"!{LABEL}")  # hollow nodes have a stage of their own
     leases = informers.informer("coordination.k8s.io/v1", "leases", namespace="kube-node-lease")
@@ -204,8 +195,6 @@ def is_ready(node: dict[str, Any]) -> bool:
 
 
 def _unix_time(micro_time: str) -> float:
-    from datetime import datetime
-
     return datetime.fromisoformat(micro_time).timestamp() if micro_time else 0.0
 
 
@@ -216,8 +205,6 @@ async def all_healthy(
 
     Each process that becomes healthy counts as progress for ``deadline``, which the caller enforces.
     """
-    from minik8s.cluster.processes.health import HealthClient
-
     health = HealthClient(home)
     waiting = processes
     began = time.monotonic()
@@ -270,8 +257,6 @@ async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadl
     importing and filling caches, so memory grows in a process that is starting, but not in one that idles, retries
     or spins.
     """
-    from minik8s.cluster.processes.health import peak_memory
-
     began = time.monotonic()
     while not deadline.expired:
         await asyncio.sleep(min(0.5, deadline.timeout) if deadline.timeout else _poll_interval(began, 0.5))
@@ -284,8 +269,6 @@ async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadl
 
 async def describe_unhealthy(home: Home, plan_: Plan, timeout: float | Deadline) -> str:
     """Describe the processes that are unhealthy after a timeout."""
-    from minik8s.cluster.processes.health import HealthClient
-
     health = HealthClient(home)
     answers = await asyncio.gather(*(health.ask(process) for process in plan_.processes))
     unhealthy = [

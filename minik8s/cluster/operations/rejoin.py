@@ -4,6 +4,7 @@ certificate expired, the store gone on without it, or it may have been restored 
 
 import asyncio
 import contextlib
+import datetime
 import socket
 import tempfile
 from collections.abc import Iterator
@@ -106,8 +107,6 @@ def _source_address(destination: str) -> str:
 
 
 def _require_valid_certificate(home: Home, spec: Spec) -> None:
-    import datetime
-
     from minik8s.cluster.certs import keyfiles
 
     certificate = keyfiles.read_certificate(home.pki / f"kubelet-{machine.name(spec)}.crt")

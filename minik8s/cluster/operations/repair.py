@@ -25,6 +25,7 @@ from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state import disk, failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.kubeclient import ApiError, TransportError
 
 _ROOT = "/registry/"
 #: Keys whose values are not objects.
@@ -147,8 +148,6 @@ def _read_files(home: Home, member: str) -> Contents:
 
 
 async def _read_live(home: Home, member: str, *, serializable: bool = True) -> dict[str, bytes] | None:
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         async with snapshots.store(home, member) as client:
             return await snapshots.take(client, serializable=serializable)
@@ -530,8 +529,6 @@ def answering_member(home: Home, spec: Spec) -> str:
 
 
 async def _answers(home: Home, member: str) -> bool:
-    from minik8s.kubeclient import ApiError, TransportError
-
     try:
         async with snapshots.store(home, member) as client:
             await client.json("POST", "/v3/kv/range", body={"key": "AA=="})

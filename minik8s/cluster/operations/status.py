@@ -6,14 +6,18 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import hollow
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import faults, lockouts
+from minik8s.cluster.machines import storepeers
+from minik8s.cluster.operations import _machines, faults, lockouts
 from minik8s.cluster.operations.readiness import is_ready
+from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.providers.interface import Provider, Row
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 if TYPE_CHECKING:
     from minik8s.cluster.operations._machines import Machine
@@ -116,10 +120,6 @@ def _crash_loops(provider: Provider, report: Status) -> list[str]:
 
 
 async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
-    from minik8s.cluster.machines import storepeers
-    from minik8s.cluster.operations import _machines
-    from minik8s.kubeclient import ApiError, Client, Config, TransportError
-
     store_problems = await storepeers.problems(home, spec, is_running=True)
     report.problems += store_problems
     if store_problems or (report.problems and not report.nodes):
@@ -148,8 +148,6 @@ def _damaged_members(home: Home, rows: list[Row]) -> list[str]:
 
 
 def _add_upstream(report: Status, spec: Spec) -> None:
-    from minik8s.cluster.planning._upstream import selection
-
     programs = selection.programs(spec)
     for row in report.processes:
         row.upstream = programs.get(row.name, "")
@@ -171,9 +169,6 @@ def _faults(home: Home, report: Status) -> dict[str, str]:
 
 async def _nodes(provider: Provider, report: Status) -> list[NodeRow]:
     """List the real nodes, and count the hollow ones in the report. A failure becomes one of the report's problems."""
-    from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
-    from minik8s.kubeclient import ApiError, Client, Config, TransportError
-
     spec = provider.spec
     kubeconfig = provider.kubeconfig if is_control_plane(spec) else nodes_kubeconfig(spec, provider.home)
     try:

@@ -22,6 +22,8 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
 from minik8s.componentbase.backoff import Backoff
+from minik8s.kubeclient.blocking import BlockingClient
+from minik8s.kubeclient.wire import TransportError
 
 #: Seconds before the first watches, to keep out of start-up's way, and before reopening a watch that ended or failed.
 _INITIAL_DELAY = 2.0
@@ -61,8 +63,6 @@ def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> ssl.SSLSocket
 
     Raises OSError.
     """
-    from minik8s.kubeclient.blocking import BlockingClient
-    from minik8s.kubeclient.wire import TransportError
 
     # Called only once connected: a server that does not listen yet is polled a hundred times a second.
     def context() -> ssl.SSLContext:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import orjson
 
+from minik8s.apimachinery import podnetworks
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning import addonpods
@@ -19,6 +20,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
+from minik8s.kubeclient import ApiError, ResourceClient
 
 if TYPE_CHECKING:
     from minik8s.apimachinery.meta import Object
@@ -84,7 +86,6 @@ async def create_additions(objects: "list[Object]", client: "Client") -> None:
 
     A cluster that has the last of them is not new, and keeps what it has: a deleted class stays deleted.
     """
-    from minik8s.kubeclient import ApiError, ResourceClient
 
     def api(obj: "Object") -> ResourceClient:
         return client.resource(obj["apiVersion"], _PLURALS.get(obj["kind"], f"{obj['kind'].lower()}s"))
@@ -103,8 +104,6 @@ async def create_additions(objects: "list[Object]", client: "Client") -> None:
 
 async def retire_node_routes(client: "Client") -> None:
     """Delete the binding by which 0.2.0 let kubelets read all Nodes, if none needs it, as our API server does."""
-    from minik8s.apimachinery import podnetworks
-
     bindings = client.resource("rbac.authorization.k8s.io/v1", "clusterrolebindings")
     found = (await bindings.list(field_selector=f"metadata.name={podnetworks.FORMER_BINDING}"))["items"]
     if any(map(podnetworks.is_default_binding, found)):

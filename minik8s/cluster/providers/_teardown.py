@@ -11,6 +11,7 @@ import time
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import scope
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.machines import joinedhost
 from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.processes import control
@@ -58,8 +59,6 @@ def _clean_up_host(home: Home, spec: Spec) -> list[str]:
     problems += wait_for_pod_removal(removing)
 
     if spec.host_is_node:
-        from minik8s.cluster.machines import joinedhost
-
         problems += joinedhost.clean_up(spec, home)
     elif "machines" in spec.settings and not network.is_taken(spec, str(home.path)):
         from minik8s.cluster.machines import routing

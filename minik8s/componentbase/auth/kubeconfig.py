@@ -15,6 +15,7 @@ from minik8s.componentbase.auth.kubeconfigfile import SECTIONS, InvalidConfig
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError as ConfigError
 from minik8s.componentbase.auth.kubeconfigfile import merged as merged
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
+from minik8s.componentbase.formats import reader
 from minik8s.componentbase.host import system
 from minik8s.componentbase.world import current_world
 
@@ -381,8 +382,6 @@ def _material(entry: dict[str, Any], field: str) -> bytes:
 
 
 def _file(entry: dict[str, Any], field: str) -> bytes:
-    from minik8s.componentbase.formats import reader
-
     try:
         return reader.read_bytes(entry[field])
     except reader.ReadError as error:

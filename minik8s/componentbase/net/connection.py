@@ -15,7 +15,7 @@ import httptools
 import uvicorn.server
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
-from minik8s.componentbase.auth import clientcerts
+from minik8s.componentbase.auth import clientcerts, tlspolicy
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.listeners import CIPHERS as CIPHERS
@@ -194,8 +194,6 @@ def secure(
         if alpn:
             context.set_alpn_protocols(alpn)
         if tls is not None and tls.restricts_tls:
-            from minik8s.componentbase.auth import tlspolicy
-
             tlspolicy.restrict(context, tls.tls_min_version, tls.tls_cipher_suites)
         context.request_certificates(authorities)
         return context

@@ -23,8 +23,9 @@ from minik8s.cluster.planning.fullplan import NETNS
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile, _nsenter, _probe, _processtable, _rollout
-from minik8s.cluster.providers._kubeadm import checks, programs
+from minik8s.cluster.providers._kubeadm import checks, programs, staticpods
 from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
+from minik8s.cluster.providers._kubeadm.foreground import static_pod
 from minik8s.cluster.providers.interface import DOWN, Foreground, Member, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
@@ -144,8 +145,6 @@ class KubeadmProvider(AddonPodsProvider):
         yield False
 
     def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
-        from minik8s.cluster.providers._kubeadm.foreground import static_pod
-
         pod = self._pods().get(component)
         if pod is None:
             return super().foreground(component, debug_port)
@@ -198,8 +197,6 @@ class KubeadmProvider(AddonPodsProvider):
         return _nsenter.run(self.spec, self.home, node, command, self._namespaces(node))
 
     def members(self) -> dict[str, Member]:
-        from minik8s.cluster.providers._kubeadm import staticpods
-
         node = control_plane(self.spec)
         address = self.spec.node_address(node)
         port = self.spec.ports.get("etcd-0/client")
