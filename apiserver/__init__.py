@@ -2,7 +2,7 @@
 
 One table-driven set of handlers serves every resource. Read in the order that a request takes:
 
-    server     TLS, uvicorn and the client certificate
+    serving    TLS, uvicorn and the client certificate
     http2      HTTP/2, for the clients that choose it
     app        the FastAPI application: its filters and routers
     filters    request info, authentication, audit, impersonation, flow control, authorization

@@ -4,9 +4,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.resources import RESOURCES, lookup
-from minik8s.apiserver import checks
+from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.admission.plugins import plugins
-from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.aggregation.aggregator import Aggregator
 from minik8s.apiserver.allocators import ServiceAllocator
 from minik8s.apiserver.authentication.authenticator import Authenticator
@@ -22,6 +21,7 @@ from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.registry import CONVERSIONS, STRATEGIES, unattended
 from minik8s.apiserver.registry.kinds.service import ServiceStrategy
+from minik8s.apiserver.serving import checks
 from minik8s.apiserver.storage import Store
 from minik8s.componentbase.auth.tokenkeys import Keys
 from minik8s.etcd_raft.client import EtcdClient

@@ -5,13 +5,13 @@ import logging
 import os
 
 from minik8s.apimachinery.validation import capabilities
-from minik8s.apiserver import bootstrap
 from minik8s.apiserver.app import App
 from minik8s.apiserver.build import build_context
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.http2.connection import DEFAULT_STREAMS, Http2Settings
 from minik8s.apiserver.options import Options
-from minik8s.apiserver.server import build
+from minik8s.apiserver.poststarthooks import bootstrap
+from minik8s.apiserver.serving.server import build
 from minik8s.apiserver.storage.compactor import Compactor
 from minik8s.componentbase.net.listeners import listen, take_over
 from minik8s.componentbase.world import MACHINE, World, enter
@@ -31,7 +31,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     try:
         if options.cert_dir and not any(map(os.path.exists, (options.tls_cert_file, options.tls_private_key_file))):
-            from minik8s.apiserver import selfsigned
+            from minik8s.apiserver.serving import selfsigned
 
             selfsigned.generate(options)
         capabilities.allow_privileged = options.allow_privileged

@@ -6,7 +6,7 @@ from typing import Protocol, cast
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource, lookup
-from minik8s.apiserver.admission_chain import Chain
+from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.authentication.authenticator import Authenticator
 from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer

@@ -16,14 +16,14 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import FieldManager
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Cacher, Entry
+from minik8s.apiserver.encoding.negotiation import Form
 from minik8s.apiserver.forms import AnyForm, Converter, PlainForm, form_for
-from minik8s.apiserver.managedfields import field_manager
-from minik8s.apiserver.negotiation import Form
 from minik8s.apiserver.registry import Strategy
+from minik8s.apiserver.registry.managedfields import field_manager
 from minik8s.apiserver.storage import Codec, Store
 from minik8s.apiserver.storage.store import ExtraKeys
+from minik8s.apiserver.timeslice import sliced
 
 #: Allocates an object's IP addresses and ports, given the new and the old object (None on create). May change the new
 #: one.

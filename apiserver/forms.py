@@ -1,7 +1,7 @@
 """Serializes objects, lists and watch events in each negotiated form: plain JSON, Table or PartialObjectMetadata.
 
 The plain form in the storage version joins cached bytes without decoding. The other forms decode each object once
-for all watchers whose form has the same ``key``. ``handlers._protobuf`` does the same for protobuf.
+for all watchers whose form has the same ``key``. ``handlers.protobufform`` does the same for protobuf.
 """
 
 from collections.abc import Sequence
@@ -14,8 +14,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.table import Column, Row
 from minik8s.apimachinery.table import table as build_table
-from minik8s.apiserver.negotiation import Form
-from minik8s.apiserver.pieces import Pieces
+from minik8s.apiserver.encoding.negotiation import Form
+from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.componentbase.world import current_world

@@ -10,8 +10,8 @@ from urllib.parse import parse_qsl
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.resources import Resource, lookup
-from minik8s.apiserver.pieces import Pieces
-from minik8s.apiserver.user import User
+from minik8s.apiserver.authentication.user import User
+from minik8s.apiserver.encoding.pieces import Pieces
 
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]

@@ -7,11 +7,11 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError, not_found
 from minik8s.apimachinery.resources import RESOURCES, lookup
-from minik8s.apiserver._compression import gzipped
-from minik8s.apiserver._timeslice import sliced
-from minik8s.apiserver.negotiation import PROTOBUF_TYPE
-from minik8s.apiserver.pieces import Pieces, whole
+from minik8s.apiserver.encoding.compression import gzipped
+from minik8s.apiserver.encoding.negotiation import PROTOBUF_TYPE
+from minik8s.apiserver.encoding.pieces import Pieces, whole
 from minik8s.apiserver.request import Request
+from minik8s.apiserver.timeslice import sliced
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.httpstream import HttpError
 

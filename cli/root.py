@@ -40,4 +40,5 @@ def run(name: str, arguments: list[str]) -> int:
 def load(command: Command) -> Any:
     """Import the command's module and return its function."""
     module, _, function = command.function.partition(":")
-    return getattr(import_module(f"minik8s.cli.{module}"), function)
+    name = module if module.startswith("minik8s.") else f"minik8s.cli.{module}"
+    return getattr(import_module(name), function)

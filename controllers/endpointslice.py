@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.controllers import _topologyhints, pods
+from minik8s.controllers import pods, topologyhints
 from minik8s.controllers.endpoints import (
     HEADLESS,
     PortKey,
@@ -31,7 +31,7 @@ MAX_ENDPOINTS = 100
 SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 MANAGER = "endpointslice-controller.k8s.io"
-ZONE = _topologyhints.ZONE
+ZONE = topologyhints.ZONE
 #: Requeue delay while the cache does not show our writes.
 _STALE_CACHE_DELAY = 0.02
 _IDENTITY_FIELDS = ("name", "uid", "resourceVersion", "finalizers")
@@ -75,7 +75,7 @@ def _hints(service: v1.Service, entry: v1.Endpoint) -> v1.EndpointHints:
 
     There are none if the older topology annotation is set to Auto, since it takes precedence.
     """
-    if _topologyhints.is_auto(service):
+    if topologyhints.is_auto(service):
         return {}
     preference = service["spec"].get("trafficDistribution")
     hints: v1.EndpointHints = {}
@@ -322,7 +322,7 @@ class EndpointSliceController(BaseController):
         self.throttle = SyncThrottle(self.queue)
         # The pods that each Service selects. The throttle delays a Service's sync in proportion to their number.
         self.members = self.watch_service_pods(lambda key: self.throttle.add(key, self.members.count(key)))
-        self.services.add_index("topology", lambda service: ["Auto"] if _topologyhints.is_auto(service) else [])
+        self.services.add_index("topology", lambda service: ["Auto"] if topologyhints.is_auto(service) else [])
         self.nodes.on(self._rebalance_zones, self._node_updated, self._rebalance_zones)
 
     def _rebalance_zones(self, _node: v1.Node) -> None:
@@ -330,7 +330,7 @@ class EndpointSliceController(BaseController):
             self.throttle.add(key_of(service), self.nodes.count())  # its sync looks at every Node
 
     def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
-        if _topologyhints.capacity(old) != _topologyhints.capacity(new):
+        if topologyhints.capacity(old) != topologyhints.capacity(new):
             self._rebalance_zones(new)
         if meta.labels(old).get(ZONE) != meta.labels(new).get(ZONE):
             for pod in self.pods.on_node(meta.name(new)):
@@ -354,7 +354,7 @@ class EndpointSliceController(BaseController):
         nodes = filter(None, map(self.nodes.get, set(map(pods.node_name, members))))
         zones = {meta.name(n): meta.labels(n)[ZONE] for n in nodes if ZONE in meta.labels(n)}
         groups = desired(service, members, zones)
-        if _topologyhints.is_auto(service):
+        if topologyhints.is_auto(service):
             for family in ip_families(service):
                 self._balance_zones(service, family, groups, existing)
         await self.slices.apply(key, reconcile(service, existing, groups))
@@ -369,8 +369,8 @@ class EndpointSliceController(BaseController):
         """Add zone hints to the ready endpoints of one IP family in ``groups``, and say so in an event."""
         entries = [entry for group, by_uid in groups.items() if group[0] == family for entry in by_uid.values()]
         try:
-            _topologyhints.add_hints([entry for entry in entries if entry["conditions"]["ready"]], self.nodes.list())
-        except _topologyhints.NoHints as reason:
+            topologyhints.add_hints([entry for entry in entries if entry["conditions"]["ready"]], self.nodes.list())
+        except topologyhints.NoHints as reason:
             self.events.event(service, "Warning", "TopologyAwareHintsDisabled", f"{reason}, addressType: {family}")
             return
         if not any(entry.get("hints") for each in existing for entry in each.get("endpoints") or ()):

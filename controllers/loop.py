@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ObjectT
 from minik8s.componentbase.world import current_world
-from minik8s.controllers._copying import CopyingFactory
+from minik8s.controllers.copying import CopyingFactory
 from minik8s.controllers.options import Options
 from minik8s.controllers.podindex import PodIndex
 from minik8s.controllers.servicepods import ServicePods

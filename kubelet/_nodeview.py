@@ -1,6 +1,6 @@
 """Finds the files that the kubelet and its runtime read, in the node's ``extraMounts`` and then on the machine.
 
-A process runs one node, so its mounts are set once, at the start. Volumes have :mod:`.volumes._nodefiles`.
+A process runs one node, so its mounts are set once, at the start. Volumes have :mod:`.volumes.nodefiles`.
 """
 
 import os

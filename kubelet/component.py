@@ -64,21 +64,21 @@ from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.resize.resizer import Resizer
-from minik8s.kubelet.server import _cri
+from minik8s.kubelet.server import criserver
 from minik8s.kubelet.server.server import KubeletServer
 from minik8s.kubelet.shutdown.phases import periods
 from minik8s.kubelet.shutdown.server import ShutdownServer
 from minik8s.kubelet.status.manager import StatusManager
-from minik8s.kubelet.volumes import _propagation
-from minik8s.kubelet.volumes._nodefiles import NodeFiles
+from minik8s.kubelet.volumes import propagation
 from minik8s.kubelet.volumes.manager import VolumeManager
+from minik8s.kubelet.volumes.nodefiles import NodeFiles
 from minik8s.kubelet.volumes.pvc import ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
 
 if TYPE_CHECKING:
     from minik8s.kubelet.cpus.manager import CPUManager
     from minik8s.kubelet.shutdown.manager import ShutdownManager
-    from minik8s.kubelet.volumes._certificates import CertificateProjections
+    from minik8s.kubelet.volumes.certificates import CertificateProjections
 
 log = logging.getLogger(__name__)
 
@@ -192,7 +192,7 @@ class Kubelet:
         )
 
     def _new_certificates(self) -> "CertificateProjections":
-        from minik8s.kubelet.volumes._certificates import CertificateProjections
+        from minik8s.kubelet.volumes.certificates import CertificateProjections
 
         return CertificateProjections(self.client, self.node_state.get_node, self.workers.retry, self.events.event)
 
@@ -256,7 +256,7 @@ class Kubelet:
             cdi_devices=self.devices.cdi_devices,
         )
         if not options.runtime_endpoint.startswith("native"):
-            settings.limit_propagation = partial(_propagation.limit, self.layout)
+            settings.limit_propagation = partial(propagation.limit, self.layout)
         settings.grants_network_rights = os.geteuid() == 0 or is_docker(options.runtime_endpoint)
         return settings
 
@@ -381,7 +381,7 @@ class Kubelet:
         await self.registration.update_runtime_status()
         loops = [self.cache.run(), self.evictions.run(self.workers), shutdown_server.run(self.layout.shutdown_socket)]
         if runtime_name == "native":  # any other has a socket of its own
-            loops.append(_cri.serve(self.layout.cri_socket, self.runtime, self.images))
+            loops.append(criserver.serve(self.layout.cri_socket, self.runtime, self.images))
         if _containerized.is_enabled():
             loops.append(shutdown_server.stop_pods_on_sigterm())
         if self.cpus is not None:

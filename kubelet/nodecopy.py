@@ -12,7 +12,7 @@ from pathlib import Path
 
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.options import _mounts
-from minik8s.kubelet.volumes._nodefiles import NodeFiles
+from minik8s.kubelet.volumes.nodefiles import NodeFiles
 
 
 def copy(files: NodeFiles, source: str, destination: str) -> str:

@@ -185,9 +185,9 @@ class Algorithm:
             scores = self._score_nodes(pod, feasible, shape) if len(feasible) > 1 else None
             best = feasible[0] if scores is None else self._select_node(feasible, scores.totals)
             if span is not None:
-                from minik8s.scheduler.tracing import _describe_scores  # loaded only while tracing
+                from minik8s.scheduler.tracing import describe_scores  # loaded only while tracing
 
-                _describe_scores(span, feasible, scores, best)
+                describe_scores(span, feasible, scores, best)
         return ScheduleResult(best, evaluated, len(feasible))
 
     def feasible(self, pod: PodInfo) -> list[NodeInfo]:

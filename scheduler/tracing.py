@@ -41,7 +41,7 @@ def describe_filtering(
     span.end(end)
 
 
-def _describe_scores(span: "OpenSpan", feasible: Sequence[NodeInfo], scores: _Scores | None, chosen: NodeInfo) -> None:
+def describe_scores(span: "OpenSpan", feasible: Sequence[NodeInfo], scores: _Scores | None, chosen: NodeInfo) -> None:
     """End a Score span, with the weighted score that each plugin gave to the best nodes. One node is not scored."""
     end = now_micros()
     span.summary = f"skipped, only {chosen.name} fits"

@@ -13,7 +13,7 @@ from collections import Counter
 
 import pytest
 
-from minik8s.cli.prerequisites import is_available
+from minik8s.testrunner.prerequisites import is_available
 
 #: Programs that a marker stands for.
 IMPLIED = {"root": ("ip", "iptables"), "docker": ("docker", "busybox")}

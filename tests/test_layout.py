@@ -2,11 +2,12 @@
 
 import ast
 from collections.abc import Iterator
-from pathlib import Path
+from pathlib import Path, PurePath
 
 import pytest
 
 from minik8s import TOP_LEVEL
+from minik8s.checkout import source_path
 from tests.conftest import REPOSITORY
 
 MAX_COLUMNS = 120
@@ -33,19 +34,21 @@ def is_multiple_assignment(node: ast.Assign) -> bool:
     return len(node.targets) > 1 or (isinstance(node.targets[0], ast.Tuple) and is_tuple_literal(node.value))
 
 
-def imports_foreign_private_name(node: ast.Import | ast.ImportFrom, package: str) -> bool:
-    """Whether the statement imports a name with a leading underscore from a package of ours other than ``package``."""
+def imports_foreign_private_name(node: ast.Import | ast.ImportFrom, folder: str) -> bool:
+    """Whether a statement in ``folder`` imports a module or name with a leading underscore from outside of its folder."""
     prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
     for alias in node.names:
         root, *path = f"{prefix}{alias.name}".split(".")
-        is_foreign = root == "minik8s" and path[:1] != [package]
-        if is_foreign and any(part.startswith("_") and not part.startswith("__") for part in path[1:]):
-            return True
+        for depth, part in enumerate(path):
+            if root == "minik8s" and part.startswith("_") and not part.startswith("__"):
+                is_package = source_path("/".join(path[:depth])).is_dir()
+                if not PurePath(folder).is_relative_to(PurePath(*path[: depth if is_package else depth - 1])):
+                    return True
     return False
 
 
-def layout_violations(source: str, package: str) -> Iterator[tuple[int, str]]:
-    """Yield a line number and a fix for each violation in a module of ``package``."""
+def layout_violations(source: str, folder: str) -> Iterator[tuple[int, str]]:
+    """Yield a line number and a fix for each violation in a module of ``folder``."""
     for number, line in enumerate(source.splitlines(), 1):
         if len(line) > MAX_COLUMNS:
             yield number, f"wrap at {MAX_COLUMNS} columns"
@@ -55,17 +58,17 @@ def layout_violations(source: str, package: str) -> Iterator[tuple[int, str]]:
                 yield node.lineno, "write one assignment a line"
             case ast.IfExp() if sum(isinstance(inner, ast.IfExp) for inner in ast.walk(node)) > 1:
                 yield node.lineno, "replace the nested conditional expression with if statements"
-            case ast.Import() | ast.ImportFrom() if package not in MAY_IMPORT_PRIVATE_NAMES:
-                if imports_foreign_private_name(node, package):
-                    yield node.lineno, "this name is private to its package: give it a public home"
+            case ast.Import() | ast.ImportFrom() if folder.partition("/")[0] not in MAY_IMPORT_PRIVATE_NAMES:
+                if imports_foreign_private_name(node, folder):
+                    yield node.lineno, "this name is private to its folder: give it a plain name"
 
 
 def test_all_source_follows_the_layout_rules():
     violations = []
     for path in checked_files():
-        package = path.as_posix().removeprefix("minik8s/").partition("/")[0]
+        folder = path.parent.as_posix().removeprefix("minik8s/")
         source = (REPOSITORY / path).read_text()
-        violations += [f"{path}:{number}: {fix}" for number, fix in layout_violations(source, package)]
+        violations += [f"{path}:{number}: {fix}" for number, fix in layout_violations(source, folder)]
     assert not violations, "\n".join(violations)
 
 
@@ -83,10 +86,13 @@ def test_all_source_follows_the_layout_rules():
         ("#" * MAX_COLUMNS, 0),
         ("a, b = f()", 0),
         ("a = (1, 2) if b else ()", 0),
-        ("from minik8s.cli.util import _warnings", 0),
+        ("from minik8s.cli.util import _warnings", 1),
+        ("from minik8s.cli.util.flags import _seconds", 1),
+        ("from minik8s.cli import _kind", 0),
+        ("from minik8s.cli.cmd.get import _helper", 0),
         ("from minik8s.cluster.__main__ import main", 0),
     ],
     ids=lambda value: str(value)[:48],
 )
 def test_layout_violations_are_recognized(source, count):
-    assert len(list(layout_violations(source, "cli"))) == count
+    assert len(list(layout_violations(source, "cli/cmd"))) == count

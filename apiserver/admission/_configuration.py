@@ -7,8 +7,8 @@ from typing import Any, Generic, TypeVar
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._timeslice import as_server_work, sliced
 from minik8s.apiserver.cacher import ResourceCache
+from minik8s.apiserver.timeslice import as_server_work, sliced
 from minik8s.componentbase.preemption import checkpoint, checkpointed
 
 _T = TypeVar("_T")

@@ -3,8 +3,8 @@
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission_chain import Attributes, Plugin
-from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
 from minik8s.componentbase.formats.shapes import mismatch
 from minik8s.componentbase.world import current_world
 

@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery import resources
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 

@@ -7,7 +7,7 @@ Upstream: ``admitPodCertificateRequest`` in ``plugin/pkg/admission/noderestricti
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.context import Context
 

@@ -7,10 +7,10 @@ Upstream: ``plugin/pkg/admission/certificates``.
 from base64 import b64decode
 
 from minik8s.apimachinery.errors import forbidden_field, invalid, quote
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.authentication.user import MASTERS_GROUP
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
-from minik8s.apiserver.user import MASTERS_GROUP
 
 _GROUP = "certificates.k8s.io"
 _REQUESTS = "certificatesigningrequests"

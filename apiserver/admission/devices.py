@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from minik8s.apimachinery import resourceclaims
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action, forbidden
 from minik8s.apiserver.authorization.authorizer import Authorizer
-from minik8s.apiserver.user import User
 
 _ADMIN_LABEL = "resource.kubernetes.io/admin-access"
 _NODE_NAME_EXTRA = "authentication.kubernetes.io/node-name"

@@ -13,11 +13,11 @@ from minik8s.apimachinery.cel.schemas import Types
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.stringcache import expiring_cache
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.webhooks.review import request
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
-from minik8s.apiserver.user import User
 
 #: Upstream's ``RuntimeCELCostBudgetMatchConditions``.
 _MATCH_CONDITIONS_LIMIT = 2_500_000

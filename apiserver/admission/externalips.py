@@ -6,7 +6,7 @@ off or rejects every user. Unless the admission flags name it, a minik8s cluster
 
 from typing import Any
 
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 

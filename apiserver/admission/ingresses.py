@@ -2,8 +2,8 @@
 
 from minik8s.apimachinery.classes import newest
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 _DEFAULT_ANNOTATION = "ingressclass.kubernetes.io/is-default-class"
 #: The annotation that named an Ingress's class before the field existed.

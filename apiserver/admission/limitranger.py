@@ -8,8 +8,8 @@ from minik8s.apimachinery import errors, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import pod_limits, pod_requests
 from minik8s.apimachinery.quantity import Quantity
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 Amounts = dict[str, str]
 ANNOTATION = "kubernetes.io/limit-ranger"

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.selectors import from_label_selector
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.admission.chain import Attributes
 
 #: Returns the labels of the named namespace, or raises 404.
 LabelsOf = Callable[[str], Awaitable[Mapping[str, str]]]

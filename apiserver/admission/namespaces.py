@@ -5,7 +5,7 @@ Upstream: ``k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle``.
 """
 
 from minik8s.apimachinery import errors, resources
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.storage import Store
 from minik8s.componentbase.world import current_world

@@ -15,10 +15,10 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.staticpods import referenced_resource
 from minik8s.apiserver.admission._nodetokens import cached, check_audience
 from minik8s.apiserver.admission._podcertificates import check_request
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.node import GROUP, LEASE_NAMESPACE, PREFIX, node_name
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.user import User
 
 _MIRROR = "kubernetes.io/config.mirror"
 _RESTRICTED = "node-restriction.kubernetes.io"

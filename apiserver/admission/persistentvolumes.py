@@ -7,8 +7,8 @@ Upstream: ``plugin/pkg/admission/storage``.
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.classes import default_storage_class
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 #: These finalizers keep an object that is in use from being removed; the protection controllers remove them.

@@ -16,6 +16,7 @@ from minik8s.apiserver.admission.certificates import (
     ClusterTrustBundleAttest,
     PodCertificateSigning,
 )
+from minik8s.apiserver.admission.chain import Plugin
 from minik8s.apiserver.admission.devices import AdminAccess, ClaimStatus
 from minik8s.apiserver.admission.externalips import DenyServiceExternalIPs
 from minik8s.apiserver.admission.ingresses import DefaultIngressClass
@@ -38,7 +39,6 @@ from minik8s.apiserver.admission.serviceaccounts import ServiceAccounts
 from minik8s.apiserver.admission.taints import DefaultTolerationSeconds, TaintNodesByCondition
 from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
-from minik8s.apiserver.admission_chain import Plugin
 from minik8s.apiserver.authorization.escalation import Escalation
 from minik8s.apiserver.context import Context
 from minik8s.componentbase.formats import reader

@@ -12,9 +12,9 @@ from typing import NamedTuple
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import FieldError, invalid_value, quote
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.podstandards import BASELINE, RESTRICTED, Violation, violations
-from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.endpoint import Endpoint
 
 PRIVILEGED = "privileged"

@@ -1,7 +1,7 @@
 """The Priority plugin: sets a pod's ``priority`` from its PriorityClass, else from the default class, else to zero."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.context import Context
 
 #: Classes that every cluster has, whether or not their objects exist yet.

@@ -7,7 +7,7 @@ webhook plugin.
 
 import orjson
 
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.admission.chain import Attributes
 
 
 class ReinvocationContext:

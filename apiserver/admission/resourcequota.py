@@ -16,8 +16,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import Amounts
 from minik8s.apimachinery.quantity import Quantity
 from minik8s.apimachinery.resourcequota import IGNORED, Evaluator, evaluators, in_all_scopes, scope_selectors
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.storage.store import RevisionConflict

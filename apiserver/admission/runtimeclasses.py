@@ -2,8 +2,8 @@
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.endpoint import Endpoint
 
 _MISMATCH = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"

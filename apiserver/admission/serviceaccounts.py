@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.context import Context
 
 MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"

@@ -4,8 +4,8 @@
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 _LABELS = ("topology.kubernetes.io/region", "topology.kubernetes.io/zone")
 

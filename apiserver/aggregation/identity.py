@@ -2,7 +2,7 @@
 server.
 """
 
-from minik8s.apiserver.user import MASTERS_GROUP, User
+from minik8s.apiserver.authentication.user import MASTERS_GROUP, User
 from minik8s.componentbase.net.httpstream import HttpError
 
 #: The user of the aggregator's own requests, such as discovery checks.

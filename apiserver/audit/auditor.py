@@ -7,9 +7,9 @@ from minik8s.apiserver.audit.event import AuditContext, Backend
 from minik8s.apiserver.audit.log import LogFile
 from minik8s.apiserver.audit.webhook import BatchingWebhookBackend
 from minik8s.apiserver.authorization.action import action_of
-from minik8s.apiserver.genericwebhook import GenericWebhook
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request
+from minik8s.apiserver.webhooks.generic import GenericWebhook
 from minik8s.componentbase.world import current_world
 
 

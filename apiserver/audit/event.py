@@ -10,11 +10,11 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object, format_micro, new_uid
 from minik8s.apiserver import _redaction
 from minik8s.apiserver.audit.policy import LEVELS, REQUEST, REQUEST_RESPONSE, Decision
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
+from minik8s.apiserver.encoding.pieces import Pieces, whole
 from minik8s.apiserver.handlers.decode import PROTOBUF, from_protobuf, media_type
-from minik8s.apiserver.pieces import Pieces, whole
 from minik8s.apiserver.request import Receive, Request
-from minik8s.apiserver.user import User
 from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)

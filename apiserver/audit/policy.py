@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery import errors, names
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
-from minik8s.apiserver.user import User
 from minik8s.componentbase.formats import reader
 from minik8s.componentbase.formats.shapes import mismatch
 

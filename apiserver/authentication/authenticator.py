@@ -12,9 +12,9 @@ from typing import Any
 from minik8s.apimachinery import errors
 from minik8s.apiserver.authentication import tokenfile, websocket, x509
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken, ServiceAccountTokens
+from minik8s.apiserver.authentication.user import ANONYMOUS, UNAUTHENTICATED_GROUP, TokenAuthenticator, User
 from minik8s.apiserver.metrics import Family, Histogram, histogram
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.user import ANONYMOUS, UNAUTHENTICATED_GROUP, TokenAuthenticator, User
 from minik8s.componentbase.world import current_world
 from minik8s.componentbase.x509.certificate import CertificateError
 

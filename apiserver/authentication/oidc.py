@@ -15,9 +15,9 @@ import orjson
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
-from minik8s.apiserver.genericwebhook import WebhookError, fetch
-from minik8s.apiserver.identityoptions import IdentityOptions
-from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
+from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
+from minik8s.apiserver.options.identity import IdentityOptions
+from minik8s.apiserver.webhooks.generic import WebhookError, fetch
 from minik8s.componentbase.auth import servercerts, truststore
 from minik8s.componentbase.world import current_world
 from minik8s.componentbase.x509.verify import Pool

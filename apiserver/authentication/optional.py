@@ -1,9 +1,9 @@
 """Builds the optional token authenticators in upstream's order: bootstrap tokens, OIDC and webhook."""
 
 from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver.authentication.user import TokenAuthenticator
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.options import Options
-from minik8s.apiserver.user import TokenAuthenticator
 
 _WEBHOOK = "--authentication-token-webhook-config-file"
 
@@ -23,7 +23,7 @@ def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthe
         authenticators.append(OpenIdTokens(options))
     if options.authentication_token_webhook_config_file:
         from minik8s.apiserver.authentication.tokenwebhook import TokenWebhook
-        from minik8s.apiserver.genericwebhook import GenericWebhook
+        from minik8s.apiserver.webhooks.generic import GenericWebhook
 
         webhook = GenericWebhook(_WEBHOOK, options.authentication_token_webhook_config_file)
         version = options.authentication_token_webhook_version

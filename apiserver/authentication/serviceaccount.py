@@ -12,8 +12,8 @@ from typing import Any
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object, parse_time
+from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
 from minik8s.apiserver.cacher import Cacher
-from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
 from minik8s.componentbase.auth.tokenkeys import Keys
 from minik8s.componentbase.world import current_world
 

@@ -3,7 +3,7 @@
 import csv
 import logging
 
-from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
+from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
 
 log = logging.getLogger(__name__)
 

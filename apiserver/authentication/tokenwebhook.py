@@ -8,8 +8,8 @@ from collections.abc import Sequence
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
-from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
-from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
+from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
+from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
 from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)

@@ -3,7 +3,7 @@
 import hashlib
 from typing import Any
 
-from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
+from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
 from minik8s.componentbase.auth import clientcerts, peercerts
 from minik8s.componentbase.x509.certificate import ORGANIZATION, CertificateError
 from minik8s.componentbase.x509.verify import Chain

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.selectors import parse_fields
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.request import Request, is_path_segment
-from minik8s.apiserver.user import User
 
 #: These are not served on a collection, but are authorized first, so that an unauthorized user sees only 403.
 _WRITES = {"PUT": "update", "PATCH": "patch"}

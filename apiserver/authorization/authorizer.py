@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver._timeslice import set_direct, sliced
+from minik8s.apiserver.authentication.user import ANONYMOUS, MASTERS_GROUP, User
 from minik8s.apiserver.authorization import action as actions
 from minik8s.apiserver.authorization.action import DENIED, Action, Decision, forbidden, request_key
 from minik8s.apiserver.authorization.node import NodeAuthorizer, PodGraph, References, node_name, references
@@ -21,7 +21,7 @@ from minik8s.apiserver.cacher.entry import Change
 from minik8s.apiserver.cacher.index import NODE_NAME
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.user import ANONYMOUS, MASTERS_GROUP, User
+from minik8s.apiserver.timeslice import set_direct, sliced
 
 if TYPE_CHECKING:
     from minik8s.apiserver.authorization.webhook import AuthorizationWebhook

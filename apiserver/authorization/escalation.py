@@ -13,13 +13,13 @@ from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.authentication.user import MASTERS_GROUP, User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.authorization.rbac import GROUP, binding_of
 from minik8s.apiserver.authorization.rules import Rule, compact, describe, missing, quoted
 from minik8s.apiserver.endpoint import copy_of
-from minik8s.apiserver.user import MASTERS_GROUP, User
 
 _EVERYTHING = (Rule(("*",), ("*",), ("*",)), Rule(("*",), urls=("*",)))
 _ROLES = ("roles", "clusterroles")

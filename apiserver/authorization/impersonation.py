@@ -4,9 +4,9 @@ from urllib.parse import unquote
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import StatusError, quote
+from minik8s.apiserver.authentication.user import ANONYMOUS, AUTHENTICATED_GROUP, UNAUTHENTICATED_GROUP, User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.user import ANONYMOUS, AUTHENTICATED_GROUP, UNAUTHENTICATED_GROUP, User
 
 _AUTHENTICATION = "authentication.k8s.io"
 _ACCOUNT = "system:serviceaccount:"

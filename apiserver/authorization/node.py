@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator
 
 from minik8s.apimachinery import resourceclaims, volumes
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rules import Rule
-from minik8s.apiserver.user import User
 
 GROUP = "system:nodes"
 PREFIX = "system:node:"

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import quote
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rules import Rule
-from minik8s.apiserver.user import User
 
 GROUP = "rbac.authorization.k8s.io"
 #: ``(namespace, name)``; the namespace of a ClusterRole and a ClusterRoleBinding is empty.

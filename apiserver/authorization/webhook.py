@@ -8,10 +8,10 @@ import logging
 from collections.abc import Hashable
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import DENIED, Action, Decision, request_key
-from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
 from minik8s.apiserver.options import Options
-from minik8s.apiserver.user import User
+from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
 from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)

@@ -10,10 +10,10 @@ import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver._timeslice import next_turn
 from minik8s.apiserver.cacher.entry import Change
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.storage.store import Store
+from minik8s.apiserver.timeslice import next_turn
 from minik8s.componentbase.world import current_world
 from minik8s.etcd_raft.client import Compacted, EtcdError
 from minik8s.etcd_raft.client.results import Event

@@ -15,8 +15,8 @@ from typing import Any
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.cacher._encodings import Encodings
 from minik8s.apiserver.cacher.contents import Contents
+from minik8s.apiserver.cacher.encodings import Encodings
 from minik8s.apiserver.cacher.entry import Attributes, Change, Entry, Fields
 from minik8s.apiserver.cacher.history import History
 from minik8s.apiserver.cacher.index import LABELS, NODE_NAME, Term, node_names

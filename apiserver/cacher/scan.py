@@ -5,12 +5,12 @@ Upstream: ``Cacher.GetList``.
 
 from typing import NamedTuple
 
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher.entry import Entry
 from minik8s.apiserver.cacher.index import LABELS, Index, Term
 from minik8s.apiserver.cacher.resource_cache import ResourceCache, index_values
 from minik8s.apiserver.cacher.sortedkeys import scope_range
 from minik8s.apiserver.cacher.watcher import Matches
+from minik8s.apiserver.timeslice import sliced
 from minik8s.componentbase.preemption import checkpoint, checkpointed
 from minik8s.componentbase.world import current_world
 

@@ -12,8 +12,8 @@ from typing import Any, Protocol
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.admission import Chain
+from minik8s.apiserver.authentication.user import MASTERS_GROUP, User
 from minik8s.apiserver.cacher import Change, ResourceCache
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
@@ -23,7 +23,7 @@ from minik8s.apiserver.handlers.delete import delete_object
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.registry.kinds.customresource import CLEANUP_FINALIZER
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.user import MASTERS_GROUP, User
+from minik8s.apiserver.timeslice import sliced
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"

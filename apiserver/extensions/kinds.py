@@ -16,7 +16,6 @@ from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Cacher, Change, ResourceCache, additions
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
@@ -29,6 +28,7 @@ from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.apiserver.storage.store import Store
+from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.webhooks.client import WebhookClient
 
 log = logging.getLogger(__name__)

@@ -3,12 +3,12 @@
 from itertools import islice
 from urllib.parse import urlencode
 
+from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version
-from minik8s.apiserver.negotiation import negotiate
-from minik8s.apiserver.queryoptions import TableOptions, WatchOptions
+from minik8s.apiserver.handlers.queryoptions import TableOptions, WatchOptions
+from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.selection import select
 
 #: The annotation of the bookmark that ends a streaming list.
 END_OF_LIST = "k8s.io/initial-events-end"

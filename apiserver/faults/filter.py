@@ -10,18 +10,18 @@ from urllib.parse import urlencode
 from starlette.types import ASGIApp
 
 from minik8s.apimachinery import errors
-from minik8s.apiserver import sockets
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.faults._protobuf import sending_protobuf
 from minik8s.apiserver.faults.injector import WRITES, Choice, Fault, Injector, Script, Target
 from minik8s.apiserver.faults.watches import FaultyWatch, wait_for_any
+from minik8s.apiserver.handlers import sockets
+from minik8s.apiserver.handlers.queryoptions import GetOptions
 from minik8s.apiserver.handlers.read import body_response
-from minik8s.apiserver.negotiation import negotiate
-from minik8s.apiserver.queryoptions import GetOptions
+from minik8s.apiserver.handlers.responsewriters import write_response
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
-from minik8s.apiserver.responsewriters import write_response
 from minik8s.apiserver.storage.store import RevisionConflict
 
 #: How many of a kind's latest changes a stale read looks through for one that it can miss.

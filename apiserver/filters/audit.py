@@ -6,8 +6,8 @@ from typing import Protocol
 from starlette.types import ASGIApp
 
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.handlers.responsewriters import write_error
 from minik8s.apiserver.request import REQUEST, AuditRecorder, Receive, Request, Scope, Send
-from minik8s.apiserver.responsewriters import write_error
 
 _SWITCHING_PROTOCOLS = 101
 

@@ -3,13 +3,13 @@
 from starlette.types import ASGIApp
 
 from minik8s.apimachinery import errors
+from minik8s.apiserver.authentication.user import ANONYMOUS
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.filters.audit import AuditFilter, Auditor
+from minik8s.apiserver.handlers.responsewriters import write_error, write_response
 from minik8s.apiserver.kubelet import LOOP_HEADER
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import not_found_response
-from minik8s.apiserver.responsewriters import write_error, write_response
-from minik8s.apiserver.user import ANONYMOUS
 
 
 class AuthenticationFilter:

@@ -7,12 +7,12 @@ from collections.abc import Awaitable, Callable
 from starlette.types import ASGIApp
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver.authentication.user import ANONYMOUS, MASTERS_GROUP
 from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.authorization.authorizer import is_public
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.healthz import HEALTH_PATHS
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
-from minik8s.apiserver.user import ANONYMOUS, MASTERS_GROUP
 
 log = logging.getLogger(__name__)
 #: How long a request waits for a starting server to load its roles.

@@ -2,12 +2,12 @@
 
 from starlette.types import ASGIApp
 
-from minik8s.apiserver._timeout import requested_timeout
-from minik8s.apiserver._timeslice import Account
+from minik8s.apiserver.authentication.user import ANONYMOUS
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.handlers.deadline import requested_timeout
+from minik8s.apiserver.handlers.responsewriters import write_error
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
-from minik8s.apiserver.responsewriters import write_error
-from minik8s.apiserver.user import ANONYMOUS
+from minik8s.apiserver.timeslice import Account
 
 _STRANGERS = ("", ANONYMOUS)
 

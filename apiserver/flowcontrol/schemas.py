@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.request import RequestInfo
-from minik8s.apiserver.user import User
 
 _ACCOUNT = "system:serviceaccount:"
 

@@ -33,7 +33,7 @@ def validate(attributes: Object) -> list[FieldError]:
 
 def _validate_requirement(requirement: Object, path: str, is_label: bool) -> list[FieldError]:
     """Validate a selector requirement, but accept an unknown operator, which a newer client may send."""
-    field_errors = selectors._validate_expression(requirement, path)
+    field_errors = selectors.validate_expression(requirement, path)
     if is_label:
         return [error for error in field_errors if error.field != f"{path}.operator"]
     missing = [] if requirement.get("key") else [errors.required(f"{path}.key", "must be specified")]

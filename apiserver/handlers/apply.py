@@ -10,16 +10,16 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_json, parse_yaml
-from minik8s.apiserver._timeslice import sliced
-from minik8s.apiserver.admission_chain import Chain
+from minik8s.apiserver.admission.chain import Chain
+from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import create_object, object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
-from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
+from minik8s.apiserver.timeslice import sliced
 
 #: The most attempts if the object is created or deleted concurrently.
 _ATTEMPTS = 5

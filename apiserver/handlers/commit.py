@@ -12,9 +12,9 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import equal_ignoring_timestamps
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.storage.store import ExtraKeys, KeyExists, RevisionConflict, is_too_large
+from minik8s.apiserver.timeslice import sliced
 
 #: Computes the new object from the current one, which it must not change.
 Modify = Callable[[Object], Awaitable[Object]]

@@ -5,19 +5,19 @@ from typing import Any
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._gojson import escape_like_go
-from minik8s.apiserver._timeslice import sliced
-from minik8s.apiserver.admission_chain import Attributes, Chain
+from minik8s.apiserver.admission.chain import Attributes, Chain
+from minik8s.apiserver.encoding.gojson import escape_like_go
+from minik8s.apiserver.encoding.negotiation import negotiate
+from minik8s.apiserver.encoding.pieces import whole
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
+from minik8s.apiserver.handlers.queryoptions import TableOptions
 from minik8s.apiserver.handlers.read import body_response, protobuf_form
-from minik8s.apiserver.negotiation import negotiate
-from minik8s.apiserver.pieces import whole
-from minik8s.apiserver.queryoptions import TableOptions
 from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import PROTOBUF, Response, json_response
+from minik8s.apiserver.timeslice import sliced
 
 #: How many names are generated before a collision is an error, as upstream.
 _NAME_ATTEMPTS = 8

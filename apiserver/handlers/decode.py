@@ -8,9 +8,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Decoded, decode_object, read_object, strict_error
 from minik8s.apimachinery.stringcache import string_cache
-from minik8s.apiserver._timeslice import sliced
-from minik8s.apiserver.queryoptions import WriteOptions
+from minik8s.apiserver.handlers.queryoptions import WriteOptions
 from minik8s.apiserver.request import Request
+from minik8s.apiserver.timeslice import sliced
 
 Kind = tuple[str, str, str]
 JSON = "application/json"

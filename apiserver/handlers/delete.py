@@ -13,19 +13,19 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json, parse_yaml
-from minik8s.apiserver._timeslice import sliced
-from minik8s.apiserver.admission_chain import Attributes, Chain
+from minik8s.apiserver.admission.chain import Attributes, Chain
+from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response
 from minik8s.apiserver.handlers.listbody import encode_list
+from minik8s.apiserver.handlers.queryoptions import DeleteOptions
 from minik8s.apiserver.handlers.read import listing
-from minik8s.apiserver.negotiation import negotiate
-from minik8s.apiserver.queryoptions import DeleteOptions
+from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, wants_pretty
-from minik8s.apiserver.selection import select
 from minik8s.apiserver.storage.store import RevisionConflict
+from minik8s.apiserver.timeslice import sliced
 from minik8s.componentbase.preemption import checkpointed
 from minik8s.componentbase.world import current_world
 

@@ -6,11 +6,11 @@ from dataclasses import replace
 from minik8s.apimachinery.errors import StatusError, not_acceptable
 from minik8s.apimachinery.patch import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver._timeslice import set_direct
 from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.encoding.negotiation import JSON_TYPE, YAML_TYPE, only_protobuf
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.handlers import _componentstatus, decode, reviews
+from minik8s.apiserver.handlers import componentstatus, decode, reviews
 from minik8s.apiserver.handlers.create import create
 from minik8s.apiserver.handlers.delete import delete, delete_collection
 from minik8s.apiserver.handlers.events import EventLeases
@@ -19,9 +19,9 @@ from minik8s.apiserver.handlers.read import get, list_
 from minik8s.apiserver.handlers.subresources import SUBRESOURCES, binding
 from minik8s.apiserver.handlers.update import update
 from minik8s.apiserver.handlers.watch import watch
-from minik8s.apiserver.negotiation import JSON_TYPE, YAML_TYPE, only_protobuf
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream, not_allowed, not_found_response
+from minik8s.apiserver.timeslice import set_direct
 
 Result = Response | Stream
 Handler = Callable[[Request, Endpoint], Awaitable[Result]]
@@ -78,7 +78,7 @@ class ResourceDispatcher:
             return await self._subresource(request)
         if not resource.stored and info.verb in resource.verbs:
             if resource.kind == "ComponentStatus":
-                return await _componentstatus.read(request, resource, self._context)
+                return await componentstatus.read(request, resource, self._context)
             if not info.name:
                 return await self._create_virtual(request)
         if info.verb not in resource.verbs or endpoint is None or (info.verb == "create" and info.name):

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._timeslice import sliced
+from minik8s.apiserver.encoding.pieces import Pieces, batches, whole
 from minik8s.apiserver.forms import AnyForm, PlainForm
-from minik8s.apiserver.pieces import Pieces, _batches, whole
+from minik8s.apiserver.timeslice import sliced
 from minik8s.componentbase.preemption import checkpointed
 
 #: The objects that are decoded and encoded between two checkpoints take about this many bytes.
@@ -33,6 +33,6 @@ async def encode_list(form: AnyForm, bodies: Sequence[bytes], metadata: Object, 
     end = b"\n  ]\n}\n" if pretty else b"]}\n"
 
     def parts() -> list[bytes]:
-        return [whole(encode(batch))[len(start) : -len(end)] for batch in checkpointed(_batches(bodies, _BATCH_BYTES))]
+        return [whole(encode(batch))[len(start) : -len(end)] for batch in checkpointed(batches(bodies, _BATCH_BYTES))]
 
     return Pieces(start, b",", await sliced(parts), end)

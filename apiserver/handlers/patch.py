@@ -19,16 +19,16 @@ from minik8s.apimachinery.schema import (
     parse_json,
     schema_for,
 )
-from minik8s.apiserver._timeslice import sliced
-from minik8s.apiserver.admission_chain import Chain
+from minik8s.apiserver.admission.chain import Chain
+from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
-from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
+from minik8s.apiserver.timeslice import sliced
 
 ACCEPTED = (patch.JSON_PATCH, patch.MERGE_PATCH, patch.STRATEGIC_MERGE_PATCH, patch.APPLY_PATCH)
 _ACCEPTED_FOR_CUSTOM = (patch.JSON_PATCH, patch.MERGE_PATCH, patch.APPLY_PATCH)

@@ -10,23 +10,23 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Cacher, Entry
 from minik8s.apiserver.cacher.cacher import too_large_resource_version
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
+from minik8s.apiserver.encoding.negotiation import Form, negotiate
+from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.forms import list_metadata
 from minik8s.apiserver.handlers.listbody import encode_list, indented
 from minik8s.apiserver.handlers.listoptions import Continue, check_list_options, parse_resource_version
-from minik8s.apiserver.negotiation import Form, negotiate
-from minik8s.apiserver.pieces import Pieces
-from minik8s.apiserver.queryoptions import GetOptions, ListOptions, TableOptions
+from minik8s.apiserver.handlers.queryoptions import GetOptions, ListOptions, TableOptions
+from minik8s.apiserver.handlers.selection import Selection, select
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import PROTOBUF, Response, wants_pretty
-from minik8s.apiserver.selection import Selection, select
+from minik8s.apiserver.timeslice import sliced
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.handlers._protobuf import ProtobufForm
+    from minik8s.apiserver.handlers.protobufform import ProtobufForm
 
 _PAGE = 500
 _EXPIRED_LIST = "The resourceVersion for the provided list is too old."
@@ -76,7 +76,7 @@ async def _await_cache(cacher: Cacher, version: int | None) -> bool:
 
 def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":
     """Return the serializer for a form that was negotiated as protobuf."""
-    from minik8s.apiserver.handlers._protobuf import ProtobufForm  # loaded on first use
+    from minik8s.apiserver.handlers.protobufform import ProtobufForm  # loaded on first use
 
     return ProtobufForm(endpoint, form)
 

@@ -11,13 +11,13 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import schema_for
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization import Action
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.handlers import _review_selectors, decode
-from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
-from minik8s.apiserver.user import User
 
 Evaluator = Callable[[Request, Context, Object], Awaitable[Object]]
 

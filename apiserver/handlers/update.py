@@ -5,16 +5,16 @@ from collections.abc import Awaitable, Callable
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._timeslice import sliced
-from minik8s.apiserver.admission_chain import Attributes, Chain
+from minik8s.apiserver.admission.chain import Attributes, Chain
+from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import create_object, dedup_owner_references, object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
+from minik8s.apiserver.timeslice import sliced
 
 #: The strategy's update hook: ``before_update``, unless a subresource has its own.
 Prepare = Callable[[Object, Object], None]

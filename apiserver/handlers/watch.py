@@ -7,17 +7,17 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver import sockets
 from minik8s.apiserver.cacher import Watcher
 from minik8s.apiserver.cacher.watcher import Representation
+from minik8s.apiserver.encoding.negotiation import Form, negotiate
 from minik8s.apiserver.endpoint import Endpoint
+from minik8s.apiserver.handlers import sockets
 from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version
+from minik8s.apiserver.handlers.queryoptions import TableOptions, WatchOptions
 from minik8s.apiserver.handlers.read import protobuf_form
-from minik8s.apiserver.negotiation import Form, negotiate
-from minik8s.apiserver.queryoptions import TableOptions, WatchOptions
+from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.request import SEND_EVENTS, Request
 from minik8s.apiserver.response import JSON, PROTOBUF, Stream
-from minik8s.apiserver.selection import select
 from minik8s.componentbase.world import current_world
 
 #: A watch without ``timeoutSeconds`` lasts a random time between this and twice this (upstream's min-request-timeout).

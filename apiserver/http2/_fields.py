@@ -122,7 +122,7 @@ class _Literals(dict[Field, bytes]):
     def __missing__(self, field: Field) -> bytes:
         name, value = field
         if max(len(name), len(value)) > _SHORT:
-            return b"\0%b%b%b%b" % (encode_integer(len(name), 7), name, encode_integer(len(value), 7), value)
+            return b"".join((b"\0", encode_integer(len(name), 7), name, encode_integer(len(value), 7), value))
         if len(self) >= _MAX_LITERALS:
             self.clear()
         literal = b"\0%c%b%c%b" % (len(name), name, len(value), value)

@@ -11,9 +11,9 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.utils import get_local_addr, get_remote_addr
 from uvicorn.server import ServerState
 
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.http2._fields import BadRequest, Malformed, RequestHead, check_trailers
 from minik8s.apiserver.http2.exchange import Exchange
-from minik8s.apiserver.user import User
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.connection import MAX_HEAD_BYTES
 from minik8s.componentbase.tokenbucket import TokenBucket

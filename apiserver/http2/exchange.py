@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from starlette.types import ASGIApp, Message
 
-from minik8s.apiserver._timeslice import next_turn
+from minik8s.apiserver.authentication.user import User
+from minik8s.apiserver.encoding.pieces import BYTES_PER_TURN, PIECE_BYTES, Pieces, whole
 from minik8s.apiserver.http2._fields import RequestHead, encode_response
-from minik8s.apiserver.pieces import BYTES_PER_TURN, PIECE_BYTES, Pieces, whole
-from minik8s.apiserver.user import User
+from minik8s.apiserver.timeslice import next_turn
 from minik8s.etcd_raft.http2 import frames
 from minik8s.etcd_raft.http2.connection import Stream
 from minik8s.etcd_raft.http2.frames import ErrorCode, StreamFailed

@@ -2,7 +2,7 @@
 kinds.
 
 A request body is decoded to the value that JSON would give, and then takes the same path. Objects are cached as
-JSON; ``handlers._protobuf`` encodes each revision once for the clients that prefer protobuf.
+JSON; ``handlers.protobufform`` encodes each revision once for the clients that prefer protobuf.
 ``fields.json.gz`` holds the field numbers. Upstream: ``k8s.io/apimachinery/pkg/runtime/serializer/protobuf``.
 """
 

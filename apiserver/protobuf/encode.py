@@ -13,7 +13,7 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._gojson import escape_like_go
+from minik8s.apiserver.encoding.gojson import escape_like_go
 from minik8s.apiserver.protobuf._memo import Memo
 from minik8s.apiserver.protobuf.decode import (
     _DOUBLE,

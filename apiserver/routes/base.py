@@ -11,9 +11,9 @@ from fastapi.routing import APIRoute
 from starlette.routing import Match, Route
 
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.handlers.responsewriters import write_document, write_response
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, not_allowed, page_not_found
-from minik8s.apiserver.responsewriters import write_document, write_response
 
 READ = ["GET", "HEAD"]
 _NO_MATCH: tuple[Match, Scope] = (Match.NONE, {})

@@ -11,9 +11,9 @@ from fastapi import APIRouter
 import minik8s
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.handlers.responsewriters import write_document
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, json_response, not_allowed, page_not_found
-from minik8s.apiserver.responsewriters import write_document
 from minik8s.apiserver.routes.base import READ, DocumentEndpoint, PlainRoute
 from minik8s.apiserver.routes.members import members
 

@@ -3,11 +3,11 @@
 from fastapi import APIRouter, Request, Response
 from fastapi.responses import PlainTextResponse
 
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.flowcontrol.metrics import PAGES
 from minik8s.apiserver.response import page_not_found
 from minik8s.apiserver.routes.base import FilteredRoute, ResponseAdapter, json_document
+from minik8s.apiserver.timeslice import sliced
 from minik8s.componentbase.slis import MEDIA_TYPE
 
 _LISTED = ("/api", "/apis", "/metrics", "/metrics/slis", "/openapi/v2", "/openapi/v3", "/version", "/version/")

@@ -5,11 +5,11 @@ import re
 from fastapi import APIRouter
 
 from minik8s.apimachinery.errors import bad_request
+from minik8s.apiserver.encoding.modelbody import parse
 from minik8s.apiserver.faults.injector import EVENT_FAULTS, WRITES, Injector, Rule, Settings
-from minik8s.apiserver.modelbody import parse
+from minik8s.apiserver.handlers.responsewriters import write_document
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, json_response, not_allowed, page_not_found
-from minik8s.apiserver.responsewriters import write_document
 from minik8s.apiserver.routes.base import PlainRoute
 
 _RULE_ID = re.compile(r"[0-9]{1,19}")

@@ -3,9 +3,9 @@
 from fastapi import APIRouter
 
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.handlers.responsewriters import write_response
 from minik8s.apiserver.healthz import HEALTH_PATHS
 from minik8s.apiserver.request import REQUEST, Receive, Scope, Send
-from minik8s.apiserver.responsewriters import write_response
 from minik8s.apiserver.routes.base import PlainRoute
 
 

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from fastapi import APIRouter, Request, Response
 
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery.documents import etag
-from minik8s.apiserver.pieces import PIECE_BYTES
+from minik8s.apiserver.encoding.pieces import PIECE_BYTES
 from minik8s.apiserver.response import page_not_found
 from minik8s.apiserver.routes.base import FilteredRoute, ResponseAdapter, json_document
+from minik8s.apiserver.timeslice import sliced
 from minik8s.componentbase.preemption import checkpointed
 
 if TYPE_CHECKING:

@@ -8,13 +8,13 @@ from starlette.datastructures import URLPath
 from starlette.routing import BaseRoute, Match, NoMatchFound
 
 from minik8s.apimachinery.errors import timeout
-from minik8s.apiserver._timeout import requested_timeout
-from minik8s.apiserver._timeslice import interruptible
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.handlers.deadline import requested_timeout
 from minik8s.apiserver.handlers.dispatcher import ResourceDispatcher
+from minik8s.apiserver.handlers.responsewriters import write_response
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, Stream
-from minik8s.apiserver.responsewriters import write_response
+from minik8s.apiserver.timeslice import interruptible
 
 
 def router(context: Context) -> APIRouter:

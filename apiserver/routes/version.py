@@ -9,9 +9,9 @@ from typing import Any
 from fastapi import APIRouter, Response
 
 from minik8s.apimachinery.release import BUILD, MINOR
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.routes.base import FilteredRoute, json_document
+from minik8s.apiserver.timeslice import sliced
 from minik8s.componentbase.preemption import checkpointed
 
 

@@ -20,7 +20,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import decode, schema_of_kind
 from minik8s.apimachinery.schema.definitions import Schema
-from minik8s.apiserver._gojson import KINDS_WITH_RAW_FIELDS, escape_like_go
+from minik8s.apiserver.encoding.gojson import KINDS_WITH_RAW_FIELDS, escape_like_go
 from minik8s.componentbase.preemption import uninterrupted
 
 _METADATA = b'"metadata":{'

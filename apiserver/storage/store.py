@@ -15,8 +15,8 @@ from typing import Any, NamedTuple, Protocol
 import orjson
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver._timeslice import forbid_interruption, run_to_completion
 from minik8s.apiserver.metrics import RequestTerminated
+from minik8s.apiserver.timeslice import forbid_interruption, run_to_completion
 from minik8s.etcd_raft.client import (
     Compacted,
     Compare,

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from minik8s.apiserver.admission_chain import Attributes, Step
+from minik8s.apiserver.admission.chain import Attributes, Step
 from minik8s.apiserver.endpoint import copy_of
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import Span
@@ -19,7 +19,7 @@ def traced_steps(steps: Sequence[Step], mutating: bool) -> Iterator[Sequence[Ste
         yield steps
         return
     name = "Mutating admission" if mutating else "Validating admission"
-    with parent.child(name, "", "minik8s.apiserver.admission_chain") as phase:
+    with parent.child(name, "", "minik8s.apiserver.admission.chain") as phase:
         phase.attributes["plugins"] = [_plugin_name(step) for step in steps]
         yield [partial(_trace_step, phase, step, mutating) for step in steps]
 

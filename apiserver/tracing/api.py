@@ -12,10 +12,10 @@ from starlette.middleware import Middleware
 from minik8s.apimachinery.errors import StatusError, bad_request, quote
 from minik8s.apiserver.authorization.node import node_name
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.modelbody import parse
+from minik8s.apiserver.encoding.modelbody import parse
+from minik8s.apiserver.handlers.responsewriters import write_document
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, not_allowed, page_not_found
-from minik8s.apiserver.responsewriters import write_document
 from minik8s.apiserver.storage.store import store_error
 from minik8s.apiserver.tracing.documents import Settings, Upload
 from minik8s.apiserver.tracing.filters import FiltersPassed, TracingFilter

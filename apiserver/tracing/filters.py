@@ -13,9 +13,9 @@ from starlette.types import ASGIApp
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver import _redaction
+from minik8s.apiserver.authentication.user import ANONYMOUS
 from minik8s.apiserver.handlers.subresources import SUBRESOURCES
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
-from minik8s.apiserver.user import ANONYMOUS
 from minik8s.componentbase.tokenbucket import TokenBucket
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span, new_trace_id

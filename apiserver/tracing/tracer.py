@@ -19,7 +19,7 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission_chain import unobserved
+from minik8s.apiserver.admission.chain import unobserved
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.storage.store import KeyValue
 from minik8s.apiserver.tracing.admission import traced_steps

@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING, TypeVar
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, Row, partial_metadata, table
-from minik8s.apiserver._timeslice import sliced
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery import conversion
+from minik8s.apiserver.encoding.negotiation import Form, negotiate
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.negotiation import Form, negotiate
+from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, not_allowed, not_found_response
-from minik8s.apiserver.selection import select
+from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.usage import metrics
 from minik8s.componentbase.preemption import checkpointed
 

@@ -22,7 +22,7 @@ from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.genericwebhook import clean_path
+from minik8s.apiserver.webhooks.generic import clean_path
 from minik8s.apiserver.webhooks.services import resolve
 from minik8s.componentbase.auth import servercerts, truststore
 from minik8s.componentbase.net import httpstream

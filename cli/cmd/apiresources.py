@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.discovery import ApiResource
-from minik8s.cli.resource.restmapper import _preferred_versions
+from minik8s.cli.resource.restmapper import preferred_versions
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
@@ -19,7 +19,7 @@ _SORT_KEYS = {"": attrgetter("group", "plural"), "name": attrgetter("plural"), "
 
 
 async def api_resources(session: Session, options: ApiResourcesOptions) -> int:
-    resources = _preferred_versions(await session.mapper.resources(fresh=not options.cached))
+    resources = preferred_versions(await session.mapper.resources(fresh=not options.cached))
     if options.output not in ("", "wide", "name"):
         raise CliError(f"--output {options.output} is not available")
     if options.sort_by not in _SORT_KEYS:

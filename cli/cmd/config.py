@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError, write_error
-from minik8s.cli.util.flags import _key_values
+from minik8s.cli.util.flags import key_values
 from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
 from minik8s.componentbase.auth import kubeconfigfile
 from minik8s.componentbase.formats import reader
@@ -37,7 +37,7 @@ Document = dict[str, Any]
 _SECTIONS = kubeconfigfile.SECTIONS
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo")
 #: The fields of each section's entries.
-_FIELDS = {section: {*kubeconfigfile._SHAPE[section][0][body], "extensions"} for section, body in _SECTIONS.items()}
+_FIELDS = {section: {*kubeconfigfile.SHAPE[section][0][body], "extensions"} for section, body in _SECTIONS.items()}
 
 
 class Kubeconfig:
@@ -331,7 +331,7 @@ async def set_credentials(session: Session, options: ConfigSetCredentialsOptions
     if any(name.startswith("exec-") for name in options.given):
         user["exec"] = _exec_config(options, user.get("exec") or {})
     if options.auth_provider:
-        arguments = _key_values(options.auth_provider_arg)
+        arguments = key_values(options.auth_provider_arg)
         user["auth-provider"] = {"name": options.auth_provider, "config": arguments or None}
     _set_file(options, user, "client-certificate")
     _set_file(options, user, "client-key")

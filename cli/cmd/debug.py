@@ -19,7 +19,7 @@ from minik8s.cli.resource import manifests, watching
 from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import _key_values
+from minik8s.cli.util.flags import key_values
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
@@ -138,7 +138,7 @@ async def _debug_by_copy(session: Session, options: DebugOptions, pod: Object, c
         spec["nodeName"] = pod["spec"]["nodeName"]
     spec["shareProcessNamespace"] = options.share_processes
 
-    images = _key_values(options.set_image)
+    images = key_values(options.set_image)
     for container in spec["containers"]:
         container["image"] = images.get(container["name"], images.get("*", container["image"]))
         for probe in ("liveness", "readiness", "startup"):

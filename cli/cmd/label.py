@@ -47,7 +47,7 @@ async def _change_metadata(session: Session, options: MetadataFlags, field: str)
     """Check the arguments, and change the ``labels`` or ``annotations`` of each selected object."""
     targets, values, removed = assignments(options.words)
     noun = field.removesuffix("s")
-    if options.commands and not options.filename:
+    if options.local and not options.filename:
         raise CliError("can only use local files by -f pod.yaml or --filename=pod.json when --local=true is set")
     if not targets and not options.filename and not options.kustomize:
         raise CliError("one or more resources must be specified as <resource> <name> or <resource>/<name>")

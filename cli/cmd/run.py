@@ -13,7 +13,7 @@ from minik8s.cli.generators.workloads import command_of
 from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, UsageError, print_error
-from minik8s.cli.util.flags import _key_values
+from minik8s.cli.util.flags import key_values
 from minik8s.cli.util.session import Session, require, with_timeout
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ def pod_of(options: RunOptions, name: str) -> Object:
     labels = labels_of(options.labels) if options.labels else {"run": name}
     metadata = {"labels": labels}
     if options.annotations:
-        metadata["annotations"] = _key_values(options.annotations)
+        metadata["annotations"] = key_values(options.annotations)
     spec = {"containers": [container], "restartPolicy": options.restart, "dnsPolicy": "ClusterFirst"}
     return {**new_object("v1", "Pod", name, **metadata), "spec": spec, "status": {}}
 

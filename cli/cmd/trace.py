@@ -19,7 +19,7 @@ from minik8s.apimachinery.meta import Object, get_condition
 from minik8s.cli.cmd.apply import apply_object
 from minik8s.cli.printers import printing, timeline
 from minik8s.cli.resource import builder
-from minik8s.cli.resource._crashloops import crash_loop
+from minik8s.cli.resource.crashloops import crash_loop
 from minik8s.cli.resource.readiness import has_failed, is_ready
 from minik8s.cli.table import deploy
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error

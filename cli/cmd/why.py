@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.local import _stopped
+from minik8s.cli.local import componentstates
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session, concurrent, pretty_json
@@ -42,14 +42,14 @@ async def why(session: Session, options: WhyOptions) -> int:
         raise UsageError("-l needs a type, as in: mk8s why pods -l app=web")
 
     session.client.on_warning = None  # about deprecated kinds that the diagnosis reads, not the user
-    states = _stopped.components(session.config)
-    locked = await _stopped.locked(session.config, states)
+    states = componentstates.components(session.config)
+    locked = await componentstates.locked(session.config, states)
     stopped = states | locked
     result: Diagnosis | Survey
     if len(words) == 1 and (name := _component(words[0], states)):
         result = await _diagnose_component(session, name, stopped)
-    elif not _stopped.has_api(states) or await _stopped.is_starting(session.client, locked):
-        result = _stopped.survey_without_api(stopped)
+    elif not componentstates.has_api(states) or await componentstates.is_starting(session.client, locked):
+        result = componentstates.survey_without_api(stopped)
     elif is_request:
         result = await _diagnose_request(session, options, stopped)
     elif words or manifests.given(options):
@@ -64,7 +64,7 @@ def _exit_code(options: WhyOptions, results: Sequence[Diagnosis | Survey]) -> in
     return _EXIT_FINDING if options.exit_code and not all(diagnosis.healthy for diagnosis in results) else 0
 
 
-def _component(word: str, states: _stopped.States) -> str:
+def _component(word: str, states: componentstates.States) -> str:
     """Return the local component that a word names, or an empty string if it is about objects."""
     known = [name for name, each in states.items() if each.state != "partitioned"]
     name = word.removeprefix(_COMPONENT)
@@ -74,17 +74,17 @@ def _component(word: str, states: _stopped.States) -> str:
     return matches[0] if len(matches) == 1 and word not in ("ingress", "federation") else ""  # types too
 
 
-async def _diagnose_component(session: Session, name: str, states: _stopped.States) -> Diagnosis:
+async def _diagnose_component(session: Session, name: str, states: componentstates.States) -> Diagnosis:
     """Diagnose a local component by its state and, if it runs, by its own readiness check."""
     state = states[name]
     problems: list[str] = []
     if state.state == "running":
-        state, problems = await asyncio.to_thread(_stopped.readiness, session.config, name)
-    result = diagnose_components(states | {name: state}, name, *_stopped.overriding(states))
+        state, problems = await asyncio.to_thread(componentstates.readiness, session.config, name)
+    result = diagnose_components(states | {name: state}, name, *componentstates.overriding(states))
     return replace(result, notes=tuple(problems), checked=("that its process runs and is ready", "the cluster's disk"))
 
 
-async def _survey(session: Session, namespace: str, stopped: _stopped.States) -> Survey:
+async def _survey(session: Session, namespace: str, stopped: componentstates.States) -> Survey:
     """Survey a namespace or the cluster. One that is missing or unreachable is an error, not a healthy one."""
     try:
         await session.client.resource("v1", "namespaces").get(namespace or "default")
@@ -106,7 +106,7 @@ def _names_one_object(words: list[str]) -> bool:
     return len(words) == (1 if "/" in words[0] else 2)
 
 
-async def _diagnose_objects(session: Session, options: WhyOptions, stopped: _stopped.States) -> int:
+async def _diagnose_objects(session: Session, options: WhyOptions, stopped: componentstates.States) -> int:
     """Print the diagnosis of each selected object, and return the exit code."""
     options.all = True  # "why pods" means all of them
     failures = Failures()
@@ -128,7 +128,7 @@ async def _diagnose_objects(session: Session, options: WhyOptions, stopped: _sto
     return failures.report() or _exit_code(options, results)
 
 
-async def _diagnose_request(session: Session, options: WhyOptions, stopped: _stopped.States) -> Diagnosis:
+async def _diagnose_request(session: Session, options: WhyOptions, stopped: componentstates.States) -> Diagnosis:
     """Follow a request to a URL, a Service or a pod, hop by hop."""
     target: Url | Object
     if "://" in options.words[0] and len(options.words) == 1:

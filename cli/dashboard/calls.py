@@ -20,9 +20,9 @@ from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from minik8s.cli.dashboard import _creating, _describing, _draining, _forwarding, _rollback, _secrets, _steps, editing
 from minik8s.cli.dashboard.processes import LocalProcesses
-from minik8s.cli.local import _stopped
+from minik8s.cli.local import componentstates
 from minik8s.cli.printers import tracerows
-from minik8s.cli.printers._milestones import pod_histories
+from minik8s.cli.printers.milestones import pod_histories
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 from minik8s.componentbase.auth.kubeconfig import ConfigError
@@ -135,9 +135,9 @@ class Calls:
             "namespaceChosen": bool(session.options.namespace) or session.namespace != "default",
         }
 
-    async def _stopped(self) -> _stopped.States:
-        states = await asyncio.to_thread(_stopped.components, self._session.config)
-        return states | await _stopped.locked(self._session.config, states)
+    async def _stopped(self) -> componentstates.States:
+        states = await asyncio.to_thread(componentstates.components, self._session.config)
+        return states | await componentstates.locked(self._session.config, states)
 
     async def _diagnose(self, path: str) -> dict[str, Any]:
         stopped = await self._stopped()
@@ -146,8 +146,8 @@ class Calls:
     async def _survey(self, namespace: str) -> dict[str, Any]:
         """Return what the bare ``mk8s why`` finds. An API server that does not answer is an error, not health."""
         stopped = await self._stopped()
-        if await _stopped.is_starting(self._client, stopped):
-            return _stopped.survey_without_api(stopped).to_json()
+        if await componentstates.is_starting(self._client, stopped):
+            return componentstates.survey_without_api(stopped).to_json()
         await self._client.request("GET", "/api")
         return (await survey(self._client, namespace, stopped=stopped)).to_json()
 

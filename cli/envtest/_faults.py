@@ -35,7 +35,7 @@ def main(argv: Sequence[str]) -> int:
         entries = [json.loads(line) for line in injected if line.endswith("\n")]
 
     faults = [apifaults.InjectedFault(*(entry[key] for key in apifaults.InjectedFault._fields)) for entry in entries]
-    summary = apifaults._summarize(faults, len(faults), int(settings["seed"]))
+    summary = apifaults.summarize(faults, len(faults), int(settings["seed"]))
     repeat_hint = f"To repeat: mk8s envtest --faults={settings['seed']} {repeat}".rstrip()
     try:
         with open(log, "a") as file:

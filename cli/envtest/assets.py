@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local import _faultflags
+from minik8s.cli.local import faultflags
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk, home
@@ -28,9 +28,9 @@ _PYTHON = (sys.executable, "-P", "-m")
 
 def main(argv: list[str]) -> int:
     """Write the scripts for the mode that the flags select, and print their directory."""
-    parser = parser_for("envtest", {"bin_dir": Path, "faults": _seed, **_faultflags.READERS})
+    parser = parser_for("envtest", {"bin_dir": Path, "faults": _seed, **faultflags.READERS})
     options: EnvtestOptions = parser.parse_args(argv)
-    _faultflags.check(parser, options)
+    faultflags.check(parser, options)
     mode = "controllers" if options.controllers else "apiserver"
     if options.node:
         mode = "node"
@@ -44,7 +44,7 @@ def main(argv: list[str]) -> int:
     try:
         directory = (options.bin_dir or home.root() / ".envtest" / name).absolute()
         log = directory / "faults.log"
-        flags = shlex.join(_faultflags.without_seed(argv))
+        flags = shlex.join(faultflags.without_seed(argv))
         launcher = [*_PYTHON, "minik8s.cli.envtest._faults", settings, flags, str(log)] if settings else []
         write(directory, mode, launcher)
     except (ClusterError, OSError) as error:
@@ -65,8 +65,8 @@ def _seed(text: str) -> int:
 def _fault_settings(options: EnvtestOptions) -> str:
     """Return the JSON that configures the API server's faults. Without a seed, each start draws one."""
     seed = {} if options.faults is True else {"seed": str(options.faults)}
-    rates = _faultflags.rates(options, _faultflags.WATCH_KINDS)
-    return json.dumps({**seed, "rates": rates, "spare": _faultflags.spared(options)})
+    rates = faultflags.rates(options, faultflags.WATCH_KINDS)
+    return json.dumps({**seed, "rates": rates, "spare": faultflags.spared(options)})
 
 
 def write(directory: Path, mode: str, launcher: Sequence[str] = ()) -> None:

@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import int_or_string, new_object
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import _key_values
+from minik8s.cli.util.flags import key_values
 from minik8s.cli.util.session import one_name, require
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ def ingress(options: CreateIngressOptions) -> Object:
             "traffic) or a list of rules (which catch specific paths)"
         )
     if options.annotation:
-        manifest["metadata"]["annotations"] = _key_values(options.annotation)
+        manifest["metadata"]["annotations"] = key_values(options.annotation)
     spec: Object = {"ingressClassName": options.class_} if options.class_ else {}
     if options.default_backend:
         name, colon, port = options.default_backend.partition(":")

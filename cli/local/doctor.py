@@ -57,7 +57,7 @@ def main(argv: list[str]) -> int:
     has_chosen_runtime = options.runtime or options.container_runtime_endpoint
     fatal_checks = {name for name, finding in results if finding and finding.fatal}
     can_fall_back = not has_chosen_runtime and fatal_checks <= {"user namespaces"}
-    if can_fall_back and up._needs_compose(up.UpOptions()):
+    if can_fall_back and up.needs_compose(up.UpOptions()):
         print("\nmk8s up will run the cluster in Docker here; the checks above are for a native cluster")
         return int(has_lockouts or options.strict)
     fatal = bool(fatal_checks)

@@ -159,19 +159,19 @@ def _is_hub(home: Home) -> bool:
 def update_hub(home: Home) -> None:
     """Bring the federation API of a running cluster up to date, if it is a hub."""
     if _is_hub(home):
-        from minik8s.cli.federation import _local
+        from minik8s.cli.federation import local
 
-        _local.update_hub(home)
+        local.update_hub(home)
 
 
 def _purge_warning(home: Home) -> str:
     if not _is_hub(home):
         return ""
-    from minik8s.cli.federation import _local
+    from minik8s.cli.federation import local
 
     other_servers = servers_file(home)
     hub_lives_on = other_servers.exists() and other_servers.stat().st_size > 0
-    return "" if hub_lives_on else _local.purge_warning(home)
+    return "" if hub_lives_on else local.purge_warning(home)
 
 
 def deadline_of(options: ClusterFlags) -> float | None:

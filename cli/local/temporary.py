@@ -12,7 +12,7 @@ import subprocess
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local import _apparmor, _faultflags, lifecycle, up_config
+from minik8s.cli.local import _apparmor, faultflags, lifecycle, up_config
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, report, up_options
 from minik8s.cluster.operations import temporary
@@ -33,7 +33,7 @@ _LISTED_FAULTS = 60
 
 def main(argv: list[str]) -> int:
     """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to stderr."""
-    parser = parser_for("with", {"faults": int, **lifecycle.CLUSTER_READERS, **_faultflags.READERS})
+    parser = parser_for("with", {"faults": int, **lifecycle.CLUSTER_READERS, **faultflags.READERS})
     parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
     dash = argv.index("--") if "--" in argv else len(argv)
     command = argv[dash + 1 :]
@@ -41,7 +41,7 @@ def main(argv: list[str]) -> int:
         parser.error("a command is required after --")
     options: WithFlags = parser.parse_args(argv[:dash])
     lifecycle.check_cluster_flags(parser, options)
-    _faultflags.check(parser, options)
+    faultflags.check(parser, options)
     if options.faults is True:
         options.faults = int.from_bytes(os.urandom(3))
     if shutil.which(command[0]) is None:
@@ -86,8 +86,8 @@ def _run_with_faults(
     from minik8s.cluster.operations import apifaults
 
     client = apifaults.FaultClient(cluster.home)
-    spared = _faultflags.spared(options)
-    asyncio.run(client.configure(str(seed), spared, rates=_faultflags.rates(options, _faultflags.ALL_KINDS)))
+    spared = faultflags.spared(options)
+    asyncio.run(client.configure(str(seed), spared, rates=faultflags.rates(options, faultflags.ALL_KINDS)))
     print(f"faults are enabled for this cluster with --faults={seed}", file=sys.stderr)
     code = run(command, {**os.environ, **cluster.environment})
     try:
@@ -96,14 +96,14 @@ def _run_with_faults(
     except TransportError as error:
         lines = [f"the log of faults cannot be read: {error}"]
     else:
-        lines = [apifaults._summarize(faults, sum(status["injected"] for status in statuses), seed)]
+        lines = [apifaults.summarize(faults, sum(status["injected"] for status in statuses), seed)]
         if not faults:
             lines.append(_explain_no_faults(sum(status["requests"] for status in statuses), spared))
         elif code:
             lines += ["The latest:", *map(str, faults[-_LISTED_FAULTS:])]
     if code:
         program = os.environ.get("MK8S_COMMAND", "mk8s")
-        repeat = shlex.join([program, "with", f"--faults={seed}", *_faultflags.without_seed(flags), "--", *command])
+        repeat = shlex.join([program, "with", f"--faults={seed}", *faultflags.without_seed(flags), "--", *command])
         lines.append(f"To repeat: {repeat}")
     print("\n".join(lines), file=sys.stderr)
     return code

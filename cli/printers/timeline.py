@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.printers._milestones import PodHistory, pod_histories
+from minik8s.cli.printers.milestones import PodHistory, pod_histories
 from minik8s.cli.printers.tracerows import Row, rows
 from minik8s.componentbase.formats.printable import printable
 

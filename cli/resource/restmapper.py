@@ -91,7 +91,7 @@ class RESTMapper:
         if any(word in (r.plural, r.singular, *r.short_names) for r in await self.resources() if _is_built_in(r)):
             return []
         members = [r for r in await self.resources(fresh=True) if name in r.categories and "list" in r.verbs]
-        return _preferred_versions(members)
+        return preferred_versions(members)
 
     def define(self, definition: Object) -> None:
         """Register the kinds of a CustomResourceDefinition that has not been created on the server yet."""
@@ -129,7 +129,7 @@ class RESTMapper:
         return None
 
 
-def _preferred_versions(resources: list[ApiResource]) -> list[ApiResource]:
+def preferred_versions(resources: list[ApiResource]) -> list[ApiResource]:
     """Keep only the preferred version of each resource, which the server lists first."""
     by_name = {(resource.group, resource.plural): resource for resource in reversed(resources)}
     return list(reversed(by_name.values()))

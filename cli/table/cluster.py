@@ -154,7 +154,7 @@ machine's own address; needs --listen
     Command("operator", "", "Test an operator that is written in any language"),
     Command(
         "operator check",
-        "local._operator:check",
+        "local.operator:check",
         "Find an operator's bugs with crashes, failed writes, old views and missed events, on temporary clusters",
         "[-- COMMAND [ARGUMENT...]]",
         """
@@ -219,7 +219,7 @@ machine's own address; needs --listen
     Command("backup", "", "Save a whole cluster to a file, volumes included, and restore it"),
     Command(
         "backup save",
-        "local._recovery:save",
+        "local.recovery:save",
         "Save a cluster's objects, volumes and keys to a file",
         description="Save a cluster's objects, volumes, keys and settings to a file.",
         argument="file='' <FILE>: the file to create, a gzipped tar archive",
@@ -227,7 +227,7 @@ machine's own address; needs --listen
     ),
     Command(
         "backup restore",
-        "local._recovery:restore",
+        "local.recovery:restore",
         "Make a cluster from a backup",
         description="Make a stopped cluster from a file that mk8s backup save wrote.",
         argument="file='' <FILE>: the backup",
@@ -239,7 +239,7 @@ machine's own address; needs --listen
     Command("store", "", "Find and repair damage in a cluster's store"),
     Command(
         "store check",
-        "local._recovery:check",
+        "local.recovery:check",
         "Name damaged members and corrupt objects",
         description="Name damaged members, corrupt objects and whatever stops writes. "
         "Exit with 0 only if there is none.",
@@ -247,7 +247,7 @@ machine's own address; needs --listen
     ),
     Command(
         "store repair",
-        "local._recovery:repair",
+        "local.recovery:repair",
         "Replace damaged members",
         description="Replace store members that are damaged, or that the others went on without.",
         flags=f"{_NAME}--from='' <MEMBER>: give this member's data to all; or the client URL of a member on another "
@@ -255,7 +255,7 @@ machine's own address; needs --listen
     ),
     Command(
         "store compact",
-        "local._recovery:compact",
+        "local.recovery:compact",
         "Free a store that has reached its quota",
         description="Drop the store's history, return its space, and lift the alarm of a full store. "
         "No object changes.",
@@ -263,14 +263,14 @@ machine's own address; needs --listen
     ),
     Command(
         "store reset",
-        "local._recovery:reset",
+        "local.recovery:reset",
         "Recover from a lost quorum with this machine's data",
         description="After the store has lost its quorum for good, go on with this machine's data alone.",
         flags=_NAME,
     ),
     Command(
         "store delete",
-        "local._recovery:delete",
+        "local.recovery:delete",
         "Delete corrupt objects",
         description="Delete corrupt objects from the store.",
         argument="keys=[] <KEY>: a key that mk8s store check names",
@@ -366,7 +366,7 @@ behind NAT
         argument="token='': the token, or its ID (the part before the dot)",
         flags=_NAME,
     ),
-    Command("test", "check:main", "Run the project's checks and tests", flags=None),
+    Command("test", "minik8s.testrunner.command:main", "Run the project's checks and tests", flags=None),
 )
 
 MANAGEMENT = (

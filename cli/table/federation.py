@@ -6,7 +6,7 @@ FEDERATION = (
     Command("federation", "", "Spread workloads from this cluster, the hub, over member clusters"),
     Command(
         "federation join",
-        "federation._join:join",
+        "federation.join:join",
         "Register a member: the local cluster NAME, or any Kubernetes in a kubeconfig",
         "NAME",
         """
@@ -23,7 +23,7 @@ FEDERATION = (
     ),
     Command(
         "federation unjoin",
-        "federation._join:unjoin",
+        "federation.join:unjoin",
         "Remove a member: move its replicas, then delete its copies and the hub's access",
         "NAME",
         """
@@ -33,7 +33,7 @@ FEDERATION = (
     ),
     Command(
         "federation rebalance",
-        "federation._rebalance:rebalance",
+        "federation.rebalance:rebalance",
         "Move workloads to where their policies want them, even away from their volumes",
         "(TYPE NAME... | TYPE/NAME...)",
         """
@@ -45,7 +45,7 @@ FEDERATION = (
     ),
     Command(
         "federation get",
-        "federation._get:get",
+        "federation.get:get",
         "List objects across the members",
         "TYPE[.VERSION][.GROUP][/NAME] [NAME...] [-l label]",
         f"""

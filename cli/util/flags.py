@@ -95,7 +95,7 @@ def _comma_separated(text: str) -> list[str]:
     return next(csv.reader([text]))
 
 
-def _key_values(texts: list[str]) -> dict[str, str]:
+def key_values(texts: list[str]) -> dict[str, str]:
     """Parse the ``KEY=VALUE`` items of a repeated flag. An item without ``=`` has an empty value."""
     pairs = (text.partition("=") for text in texts)
     return {key: value for key, _, value in pairs}

@@ -207,7 +207,7 @@ class Applier:
         return Result(self.state.keys.delete_range(request))
 
     def _txn(self, request: Any) -> Result:
-        if self.state.alarms and _contains_put(request):
+        if self.state.alarms and contains_put(request):
             self._refuse_without_space()
         return Result(self.state.keys.txn(request))
 
@@ -244,9 +244,9 @@ class Applier:
         return Result()
 
 
-def _contains_put(request: Any) -> bool:
+def contains_put(request: Any) -> bool:
     for op in (*request.success, *request.failure):
         kind = op.WhichOneof("request")
-        if kind == "request_put" or (kind == "request_txn" and _contains_put(op.request_txn)):
+        if kind == "request_put" or (kind == "request_txn" and contains_put(op.request_txn)):
             return True
     return False

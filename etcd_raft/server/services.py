@@ -15,7 +15,7 @@ from minik8s.etcd_raft.mvcc.lease import MAX_TTL
 from minik8s.etcd_raft.mvcc.txn import Applied
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import Request
-from minik8s.etcd_raft.server.apply import _contains_put
+from minik8s.etcd_raft.server.apply import contains_put
 from minik8s.etcd_raft.server.member import Member
 
 #: The authenticated user of the current request.
@@ -103,7 +103,7 @@ class KV(Services):
                 self.refuse_learner()
                 await self.node.linearizable()
             return self.response(self.state.keys.txn(request))
-        if _contains_put(request):  # as in etcd, a full store still deletes
+        if contains_put(request):  # as in etcd, a full store still deletes
             await self.check_space()
         return self.response((await self.propose(Request(txn=request))).applied)
 

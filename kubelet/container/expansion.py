@@ -47,7 +47,7 @@ def expand(text: str, values: Mapping[str, str]) -> str:
     return "".join(parts)
 
 
-def _referenced(text: str) -> set[str]:
+def referenced(text: str) -> set[str]:
     """Return the names of the variables that ``text`` refers to."""
     names: set[str] = set()
 

@@ -13,7 +13,6 @@ from typing import NamedTuple
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.tolerations import matching
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
@@ -22,6 +21,7 @@ from minik8s.kubelet.eviction import _layers, limits, preemption, ranking
 from minik8s.kubelet.images import gc
 from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.options import Options
 from minik8s.kubelet.pleg.cache import PLEG

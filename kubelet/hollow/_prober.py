@@ -3,13 +3,13 @@
 from minik8s.apimachinery import v1
 from minik8s.kubelet.cri.api import ContainerStatus
 from minik8s.kubelet.hollow.fakes import FakeProber
-from minik8s.kubelet.probes.manager import _ProbeKey
+from minik8s.kubelet.probes.manager import ProbeKey
 
 
 class InstantProber(FakeProber):
     """Lets each probe succeed as soon as its container runs."""
 
-    def _start_worker(self, key: _ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
+    def _start_worker(self, key: ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
         _, _, kind = key
         eager = container.copy()
         eager[kind.field] = {**container[kind.field], "initialDelaySeconds": 0, "successThreshold": 1}

@@ -5,7 +5,7 @@ from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.cri.api import Device, Mount
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
 from minik8s.kubelet.probes.handlers import ProbeResult
-from minik8s.kubelet.probes.manager import ProbeManager, _ProbeWorker
+from minik8s.kubelet.probes.manager import ProbeManager, ProbeWorker
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.volumes import payload
 from minik8s.kubelet.volumes.manager import VolumeFailure
@@ -73,7 +73,7 @@ class FakeDevices:
 class FakeProber(ProbeManager):
     """Schedules probes as a real node does, but each succeeds without a connection and stops once it has passed."""
 
-    async def run_probe(self, probe: _ProbeWorker, *, quiet: bool) -> ProbeResult:
+    async def run_probe(self, probe: ProbeWorker, *, quiet: bool) -> ProbeResult:
         """Return a success."""
         probe.resting = probe.in_a_row + 1 >= probe.success_threshold
         return ProbeResult(True)

@@ -16,7 +16,7 @@ from typing import Any, Protocol
 from minik8s.componentbase.host import diskspace, statefile
 from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.cri.api import ImageService, RuntimeServiceError
-from minik8s.kubelet.images import _replaced, hostimage, progress
+from minik8s.kubelet.images import hostimage, progress, replaced
 from minik8s.kubelet.images.host import PROGRAMS
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
@@ -114,7 +114,7 @@ class _DockerBackend:
     async def load(self, path: str, tag: str, *, on_host: bool) -> list[str]:
         if os.path.isdir(path):
             raise RuntimeServiceError("a Docker engine takes an archive, not a folder")
-        async with _replaced.replacing(self._engine) as names:
+        async with replaced.replacing(self._engine) as names:
             with open(path, "rb") as archive:
                 loaded = await self._engine.load(archive)
             names += loaded

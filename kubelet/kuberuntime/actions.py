@@ -11,7 +11,7 @@ None while there is none.
 from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
-from minik8s.kubelet.container import _restartall, spec
+from minik8s.kubelet.container import restartall, spec
 from minik8s.kubelet.container.labels import HASH, container_hash
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus
@@ -55,9 +55,9 @@ class PodActions:
 def compute_pod_actions(pod: v1.Pod, observed: ObservedPod, probes: ResultsManager) -> PodActions:
     """Return which sandbox and containers to kill and start so that the pod matches its spec."""
     # A restart rule with the action RestartAllContainers has matched: every container goes, and the sandbox stays.
-    if reset := _restartall.removal_order(pod, observed):
+    if reset := restartall.removal_order(pod, observed):
         # Until the status says so, removed containers would be taken for lost.
-        return PodActions(reset=reset if meta.condition_is_true(pod, _restartall.CONDITION) else [])
+        return PodActions(reset=reset if meta.condition_is_true(pod, restartall.CONDITION) else [])
     changed, attempt = _sandbox_changed(pod, observed)
     if changed:
         return _actions_for_new_sandbox(pod, observed, attempt)

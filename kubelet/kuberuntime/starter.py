@@ -6,7 +6,7 @@ from minik8s.apimachinery import v1
 from minik8s.componentbase.formats.duration import format_seconds
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet import _loglinks
+from minik8s.kubelet import loglinks
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.api import (
@@ -115,7 +115,7 @@ class ContainerStarter:
             raise ContainerFailure(failures.RUN, str(error)) from None
         await self._cache.refresh(sandbox_id, container_id)
         if self._layout.on_disk and (started := self._cache.container(container_id)):
-            _loglinks.add(self._layout, started)  # the link in /var/log/containers, for log collectors
+            loglinks.add(self._layout, started)  # the link in /var/log/containers, for log collectors
         record_event("Normal", "Started", f"Started container {name}")
         await self._run_post_start_hook(pod, container, container_id, record_event, interruptible)
         await self._stopper.drop_old_runs(uid, name)

@@ -10,7 +10,7 @@ import orjson
 
 from minik8s.apimachinery import v1
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet import _loglinks
+from minik8s.kubelet import loglinks
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService
@@ -140,7 +140,7 @@ class ContainerStopper:
             layout = self._layout
             if not layout.on_disk:
                 continue
-            _loglinks.remove(layout, container)
+            loglinks.remove(layout, container)
             _remove_log(layout.log_of(container))
             attempt = labels.restart_count(container)
             name = labels.container_name(container)

@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable
 
 from minik8s.componentbase.retrylog import RetryLog
-from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import (
@@ -21,6 +20,7 @@ from minik8s.kubelet.cri.api import (
     RuntimeServiceError,
 )
 from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.pleg import termination
 
 log = logging.getLogger(__name__)

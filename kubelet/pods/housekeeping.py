@@ -5,7 +5,7 @@ import logging
 from collections.abc import Collection
 
 from minik8s.componentbase.backoff import Backoff
-from minik8s.kubelet import _loglinks
+from minik8s.kubelet import loglinks
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.dra.manager import DRAManager
@@ -65,7 +65,7 @@ class Housekeeping:
         results.append(await self._volumes.claims.csi.unstage())
         self._layout.make()  # a pod that mounts /var/log may have emptied it
         containers = [container for uid in cache.pods() if uid for container in cache.pod(uid).containers]
-        _loglinks.sync(self._layout, containers)
+        loglinks.sync(self._layout, containers)
         for path in self._layout.logs.iterdir():
             if path.name.rpartition("_")[2] not in {*known, *cache.pods()}:
                 await remove_logs(path)

@@ -25,23 +25,23 @@ from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, TransportError
-from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure
+from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.prerequisites import Prerequisites
 from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.resize.resizer import Resizer
-from minik8s.kubelet.status._termination import is_initialized
+from minik8s.kubelet.status.termination import is_initialized
 from minik8s.kubelet.volumes.manager import VolumeFailure
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.pods._milestones import Milestones
+    from minik8s.kubelet.pods.milestones import Milestones
 
 log = logging.getLogger(__name__)
 
@@ -204,7 +204,7 @@ class PodWorker:
         self._on_gone(self)
 
     def _trace_milestones(self, span: "tracehooks.OpenSpan") -> None:
-        from minik8s.kubelet.pods._milestones import Milestones  # loaded only while tracing
+        from minik8s.kubelet.pods.milestones import Milestones  # loaded only while tracing
 
         self._milestones = self._milestones or Milestones(self.pod)
         self._milestones.follow(span)

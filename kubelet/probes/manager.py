@@ -35,10 +35,10 @@ _EARLY = (0.05, 0.05, 0.05, 0.05, 0.05, 0.1, 0.1, 0.15, 0.2, 0.3, 0.5, 0.8, 1.2,
 #: The field of a container's status that shows each probe's result.
 _STATUS_FIELDS = {ProbeType.READINESS: "ready", ProbeType.STARTUP: "started"}
 
-_ProbeKey = tuple[str, str, ProbeType]  # pod UID, container ID and probe type
+ProbeKey = tuple[str, str, ProbeType]  # pod UID, container ID and probe type
 
 
-class _ProbeWorker:
+class ProbeWorker:
     """Periodically runs one probe (liveness, readiness or startup) of one container instance, and applies its
     thresholds. A restarted container gets new workers.
     """
@@ -152,14 +152,14 @@ class ProbeManager:
         self.metrics = ProbeMetrics()
         self._runtime = runtime
         self._record_event = record_event
-        self._probes: dict[_ProbeKey, _ProbeWorker] = {}
+        self._probes: dict[ProbeKey, ProbeWorker] = {}
         self._ips: dict[str, str] = {}
 
     def sync(self, pod: v1.Pod, observed: ObservedPod, pod_ip: str) -> None:
         """Start the probes of the pod's running containers, and stop those of containers that no longer run."""
         uid = pod["metadata"]["uid"]
         self._ips[uid] = pod_ip
-        desired: set[_ProbeKey] = set()
+        desired: set[ProbeKey] = set()
         for container in (*(c for c in spec.init_containers(pod) if spec.is_sidecar(c)), *spec.containers(pod)):
             status = observed.container(container["name"])
             if status is None or status.state is not ContainerState.RUNNING:
@@ -175,19 +175,19 @@ class ProbeManager:
         for key in [key for key, probe in self._probes.items() if probe.uid == uid and key not in desired]:
             self._stop_worker(key)
 
-    def _start_worker(self, key: _ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
+    def _start_worker(self, key: ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
         uid, _container_id, kind = key
         if self.results.get(kind, status.id) is None and _was_successful(kind, pod, container, status):
             # Only the kubelet restarted: the container stays ready until a probe fails.
             self.results.set(kind, status.id, True, uid)
-        probe = _ProbeWorker(self, kind, pod, container, status)
+        probe = ProbeWorker(self, kind, pod, container, status)
         self._probes[key] = probe
         if kind is ProbeType.STARTUP and self.results.get(kind, status.id):
             probe.resting = True
             return
         probe.start()
 
-    def _stop_worker(self, key: _ProbeKey) -> None:
+    def _stop_worker(self, key: ProbeKey) -> None:
         _uid, container_id, kind = key
         self._probes.pop(key).stop()
         self.results.forget(kind, container_id)
@@ -215,7 +215,7 @@ class ProbeManager:
         for probe in self._probes.values():
             probe.stop()
 
-    async def run_probe(self, probe: _ProbeWorker, *, quiet: bool) -> ProbeResult | None:
+    async def run_probe(self, probe: ProbeWorker, *, quiet: bool) -> ProbeResult | None:
         """Run a probe once and return its result, or None if it could not be executed.
 
         A failure is recorded as an Unhealthy event, unless ``quiet`` is set.
@@ -238,7 +238,7 @@ class ProbeManager:
             )
         return outcome
 
-    async def _handle(self, probe: _ProbeWorker, timeout: float) -> ProbeResult:
+    async def _handle(self, probe: ProbeWorker, timeout: float) -> ProbeResult:
         ip = self._ips.get(probe.uid, "")
         if "exec" in probe.spec:
             command = _expand_command(probe.spec["exec"].get("command") or [], probe.container)

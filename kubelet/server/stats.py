@@ -17,8 +17,8 @@ from starlette.responses import PlainTextResponse, Response
 
 from minik8s.apimachinery.volumes import claims_of
 from minik8s.componentbase.ratesampler import RateSampler
-from minik8s.kubelet._metrics import operations
 from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
+from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import sample
 from minik8s.kubelet.stats.summary import Running, log_bytes

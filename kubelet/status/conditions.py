@@ -1,13 +1,13 @@
 """Derives the kubelet's pod conditions from the rest of the status. Upstream: ``pkg/kubelet/status/generate.go``."""
 
 from minik8s.apimachinery import meta, restarts, v1
-from minik8s.kubelet.container import _restartall, spec
-from minik8s.kubelet.status._termination import NEVER_STARTED
+from minik8s.kubelet.container import restartall, spec
+from minik8s.kubelet.status.termination import NEVER_STARTED
 
 #: The reason that marks a ``DisruptionTarget`` condition as the kubelet's; other components set that condition too.
 BY_KUBELET = "TerminationByKubelet"
 #: The condition types that the kubelet owns, in display order.
-OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", _restartall.CONDITION)
+OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", restartall.CONDITION)
 
 
 def update(
@@ -42,7 +42,7 @@ def foreign(status: v1.PodStatus) -> list[v1.Condition]:
 
 
 def _all_restarting(status: v1.PodStatus, *, restarting: bool) -> v1.Condition:
-    condition: v1.Condition = {"type": _restartall.CONDITION, "status": "False"}
+    condition: v1.Condition = {"type": restartall.CONDITION, "status": "False"}
     if status["phase"] in ("Succeeded", "Failed"):
         return {**condition, "reason": "PodCompleted" if status["phase"] == "Succeeded" else "PodFailed"}
     if not restarting:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from minik8s.apimachinery import meta, v1
-from minik8s.kubelet.container import _restartall, spec
+from minik8s.kubelet.container import restartall, spec
 from minik8s.kubelet.container.failures import CRASH_LOOP, Failure
 from minik8s.kubelet.container.labels import restart_count
 from minik8s.kubelet.container.mounts import mount_statuses
@@ -19,7 +19,7 @@ from minik8s.kubelet.cri.api import ContainerStatus as RuntimeContainer
 from minik8s.kubelet.kuberuntime.actions import should_restart
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.kubelet.status import conditions
-from minik8s.kubelet.status._termination import NEVER_STARTED
+from minik8s.kubelet.status.termination import NEVER_STARTED
 
 _MAX_MESSAGES = 12 * 1024  # shared evenly by a pod's containers (upstream's normalizeStatus)
 _NOT_FOUND_MESSAGE = "The container could not be located when the pod was {}.  The container used to be Running"
@@ -67,7 +67,7 @@ def generate(pod: v1.Pod, observed: ObservedPod, inputs: Inputs) -> v1.PodStatus
     _truncate_messages(pod, status)
     _set_ready(pod, status, observed, inputs)
     # A restart rule with the action RestartAllContainers has matched.
-    restarting = not inputs.terminating and bool(_restartall.causes(pod, observed))
+    restarting = not inputs.terminating and bool(restartall.causes(pod, observed))
     if inputs.rejected:
         status["phase"] = "Failed"
         status["reason"], status["message"] = inputs.rejected
@@ -271,10 +271,10 @@ def _missing_container_status(
         return status
     status["restartCount"] = old.get("restartCount", 0)
     status["lastState"] = old.get("lastState") or {}
-    is_reset = meta.condition_is_true(pod, _restartall.CONDITION) and container not in spec.ephemeral_containers(pod)
+    is_reset = meta.condition_is_true(pod, restartall.CONDITION) and container not in spec.ephemeral_containers(pod)
     if is_reset and old.get("containerID"):
-        removed: v1.ContainerStateTerminated = {"reason": _restartall.REASON, "message": _restartall.MESSAGE}
-        status["state"] = {"waiting": {"reason": _restartall.REASON, "message": _restartall.MESSAGE}}
+        removed: v1.ContainerStateTerminated = {"reason": restartall.REASON, "message": restartall.MESSAGE}
+        status["state"] = {"waiting": {"reason": restartall.REASON, "message": restartall.MESSAGE}}
         status["lastState"] = {"terminated": {"exitCode": 137, **removed, "startedAt": None, "finishedAt": None}}
         status["restartCount"] += 1
         return status
@@ -366,7 +366,7 @@ def _classify_init_container(
         code = state["terminated"]["exitCode"]
         return 0, int(code != 0 and not spec.restarts(pod, container, code))
     last_exit = (status.get("lastState") or {}).get("terminated") or {}
-    code = 0 if last_exit.get("reason") == _restartall.REASON else last_exit.get("exitCode", 0)
+    code = 0 if last_exit.get("reason") == restartall.REASON else last_exit.get("exitCode", 0)
     return 1, int("waiting" in state and code != 0 and not spec.restarts(pod, container, code))
 
 

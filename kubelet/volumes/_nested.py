@@ -13,7 +13,7 @@ from pathlib import Path
 from minik8s.kubelet.cri.api import Mount
 from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.volumes import atomic
-from minik8s.kubelet.volumes._nodefiles import existing_parent
+from minik8s.kubelet.volumes.nodefiles import existing_parent
 
 
 class Backing(Enum):

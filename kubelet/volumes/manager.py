@@ -17,7 +17,7 @@ from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet import hugepages
 from minik8s.kubelet._containerized import on_host
-from minik8s.kubelet.container.expansion import _referenced, expand
+from minik8s.kubelet.container.expansion import expand, referenced
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
 from minik8s.kubelet.container.security import fs_group
@@ -32,7 +32,7 @@ from minik8s.kubelet.volumes.pvc import ClaimError, ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.volumes._certificates import CertificateProjections
+    from minik8s.kubelet.volumes.certificates import CertificateProjections
 
 log = logging.getLogger(__name__)
 
@@ -384,7 +384,7 @@ def _sub_path(mount: v1.VolumeMount, environment: dict[str, str]) -> str:
     directory that is not its own.
     """
     expression = mount.get("subPathExpr") or ""
-    if missing := sorted(name for name in _referenced(expression) if not environment.get(name)):
+    if missing := sorted(name for name in referenced(expression) if not environment.get(name)):
         raise config_error(f"missing value for {', '.join(missing)}")
     return mount.get("subPath") or expand(expression, environment)
 

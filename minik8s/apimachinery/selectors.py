@@ -332,11 +332,11 @@ def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> li
         errors += [invalid_value(f"{path}.matchLabels", key, message) for message in names.qualified_name(key)]
         errors += [invalid_value(f"{path}.matchLabels", value, message) for message in names.label_value(value)]
     for i, expression in enumerate(selector.get("matchExpressions") or ()):
-        errors += _validate_expression(expression, f"{path}.matchExpressions[{i}]")
+        errors += validate_expression(expression, f"{path}.matchExpressions[{i}]")
     return errors
 
 
-def _validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
+def validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
     """Return the validation errors of a ``LabelSelectorRequirement``."""
     errors: list[FieldError] = []
     operator = expression.get("operator", "")

@@ -1,7 +1,7 @@
 """Preemption points: the places at which long synchronous code may be suspended so that other requests can run.
 
 Code whose work grows with its input calls ``checkpoint`` as it goes. That does nothing unless the API server runs the
-code in time slices (``apiserver._timeslice``). Like an ``await``, it must not be reached while shared state is half
+code in time slices (``apiserver.timeslice``). Like an ``await``, it must not be reached while shared state is half
 changed, or while a module is being imported.
 """
 

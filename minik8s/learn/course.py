@@ -181,7 +181,7 @@ class Course:
     @property
     def runs_natively(self) -> bool:
         """Whether a cluster with pods can run directly on this machine, and so from any copy of the package."""
-        return system.LINUX and not up._needs_compose(up.UpOptions(self.home.name))
+        return system.LINUX and not up.needs_compose(up.UpOptions(self.home.name))
 
     def lab(self) -> "Lab":
         """Connect to the running cluster."""
@@ -210,7 +210,7 @@ class Course:
     def start_cluster(self, progress: Progress) -> None:
         """Run ``up``, which also ends pauses and partitions."""
         options = up.UpOptions(self.home.name, nodes=2, etcd=3, provider=self._provider or None)
-        if not options.provider and not self.home.exists() and up._needs_compose(options):
+        if not options.provider and not self.home.exists() and up.needs_compose(options):
             options.provider = "compose"
         options.parent = self._state
         up.up(options, progress)

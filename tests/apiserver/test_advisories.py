@@ -7,9 +7,9 @@ import pytest
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apiserver.admission._imagepolicy import ImagePolicyWebhook
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.handlers.listoptions import Continue
-from minik8s.apiserver.user import User
 from tests.apiserver.admission.test_serviceaccounts import admission
 from tests.apiserver.admission.test_webhooks import configure, hooks  # noqa: F401
 from tests.apiserver.authentication import identity_server

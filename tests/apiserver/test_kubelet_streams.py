@@ -12,9 +12,9 @@ import pytest
 import websocket
 
 from tests.apiserver.conftest import ANY_STORE, Api
+from tests.apiserver.handlers.test_sockets import connect
 from tests.apiserver.harness import TOKEN, ApiServer
 from tests.apiserver.manifests import pod
-from tests.apiserver.test_sockets import connect
 
 pytestmark = ANY_STORE
 

@@ -1,8 +1,8 @@
 import pytest
 
+from minik8s.apiserver.encoding.pieces import whole
 from minik8s.apiserver.forms import PartialForm, TableForm
 from minik8s.apiserver.handlers.listbody import encode_list, indented
-from minik8s.apiserver.pieces import whole
 from minik8s.apiserver.registry import STRATEGIES
 from tests.apiserver.cacher.filled import PODS, Pods
 

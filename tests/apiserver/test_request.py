@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver.negotiation import PLAIN, Form, negotiate
+from minik8s.apiserver.encoding.negotiation import PLAIN, Form, negotiate
 from minik8s.apiserver.request import Request, RequestInfo
 
 

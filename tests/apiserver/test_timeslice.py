@@ -12,15 +12,15 @@ from minik8s.apimachinery.apply import shape
 from minik8s.apimachinery.cel import Budget, Program
 from minik8s.apimachinery.resources import lookup
 from minik8s.apimachinery.schema import parse_yaml, read_object, schema_for
-from minik8s.apiserver import _timeslice
-from minik8s.apiserver._compression import gzipped
-from minik8s.apiserver._timeslice import Account, ClientGone, as_server_work, set_direct, sliced
+from minik8s.apiserver import timeslice
+from minik8s.apiserver.authentication.user import User
+from minik8s.apiserver.encoding.compression import gzipped
 from minik8s.apiserver.extensions.schema import Structural, check
 from minik8s.apiserver.metrics import Metrics
 from minik8s.apiserver.protobuf import decode_body
 from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.apiserver.storage import Store
-from minik8s.apiserver.user import User
+from minik8s.apiserver.timeslice import Account, ClientGone, as_server_work, set_direct, sliced
 from minik8s.componentbase import preemption
 from minik8s.componentbase.formats import yamlwriter
 from minik8s.componentbase.preemption import checkpoint, checkpointed, uninterrupted
@@ -33,9 +33,9 @@ def count_time(monkeypatch):
     """Make time pass by one at each reading of the clock, so that a slice lasts a fixed number of checkpoints."""
     clock = itertools.count().__next__
     monkeypatch.setattr(preemption, "monotonic", clock)
-    monkeypatch.setattr(_timeslice, "monotonic", clock)
-    monkeypatch.setattr(_timeslice, "SLICE_SECONDS", CHECKPOINTS_A_SLICE)
-    monkeypatch.setattr(_timeslice._BACKGROUND, "used", 0.0)
+    monkeypatch.setattr(timeslice, "monotonic", clock)
+    monkeypatch.setattr(timeslice, "SLICE_SECONDS", CHECKPOINTS_A_SLICE)
+    monkeypatch.setattr(timeslice._BACKGROUND, "used", 0.0)
 
 
 @pytest.fixture(autouse=True)
@@ -174,18 +174,18 @@ async def test_a_reset_interrupts_a_request_unless_it_has_begun_to_write(writes)
         await (Store(SimpleNamespace(txn=txn)).create("key", b"value") if writes else txn())
 
     request = SimpleNamespace(scope={"connection": SimpleNamespace(on_lost=callbacks.append)})
-    task = asyncio.create_task(as_request(_timeslice.interruptible(handler, request)))
+    task = asyncio.create_task(as_request(timeslice.interruptible(handler, request)))
     await asyncio.sleep(0)
     callbacks.pop()()
     release.set()
     await asyncio.wait([task])
-    assert isinstance(task.exception(), _timeslice.ClientGone) != writes
+    assert isinstance(task.exception(), timeslice.ClientGone) != writes
 
 
 async def test_a_small_request_runs_directly_until_a_call_outlasts_a_slice():
     async def small(first_duration):
         set_direct(True)
-        await sliced(lambda: [_timeslice.monotonic() for _ in range(first_duration)])
+        await sliced(lambda: [timeslice.monotonic() for _ in range(first_duration)])
         await sliced(total, 100)
 
     assert await yields_of(as_request(small(1))) == 0

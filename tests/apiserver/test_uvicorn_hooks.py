@@ -12,10 +12,10 @@ import weakref
 
 import pytest
 
-from minik8s.apiserver import server
-from minik8s.apiserver.pieces import Pieces
+from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
+from minik8s.apiserver.serving import server
 from minik8s.componentbase.net.connection import MAX_HEAD_BYTES, listen
 from tests.waiting import eventually_async
 

@@ -9,7 +9,7 @@ import orjson
 import yaml
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver._gojson import escape_like_go
+from minik8s.apiserver.encoding.gojson import escape_like_go
 from minik8s.apiserver.protobuf import MEDIA_TYPE, decode
 from minik8s.apiserver.protobuf.encode import encode_body
 

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from minik8s.controllers._topologyhints import ZONE, NoHints, add_hints
+from minik8s.controllers.topologyhints import ZONE, NoHints, add_hints
 
 
 def node(zone, cpu="1", ready="True", **labels):

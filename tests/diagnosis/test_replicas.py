@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cli.local import _stopped
+from minik8s.cli.local import componentstates
 from minik8s.diagnosis import ComponentState
 from minik8s.diagnosis.walk import diagnose_components
 
@@ -35,6 +35,6 @@ def test_a_stopped_scheduler_stops_scheduling_only_without_another(other, effect
 def test_only_stopped_components_are_findings_and_the_advice_starts_them():
     down = [ComponentState("down", line, "docker compose up -d") for line in ("bye", "")]
     states = replicas("etcd", *down, ComponentState("running"))
-    first, second = _stopped.survey_without_api(states).findings
+    first, second = componentstates.survey_without_api(states).findings
     assert (first.details, second.details) == (("its log ends with: bye",), ())
     assert "run docker compose up -d. " in first.advice

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.cli.prerequisites import compose_command
+from minik8s.testrunner.prerequisites import compose_command
 from tests.e2e.private_engine import PrivateEngine, private_engine
 from tests.e2e.running import ROOT
 

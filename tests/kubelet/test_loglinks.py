@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from minik8s.kubelet import _loglinks
+from minik8s.kubelet import loglinks
 from minik8s.kubelet.layout import Layout
 from tests.kubelet.conftest import Node
 from tests.kubelet.making import pod, run
@@ -23,10 +23,10 @@ async def test_link_lasts_as_long_as_its_container(node: Node) -> None:
 def test_sync_adds_missing_links_and_removes_only_its_own(tmp_path: Path) -> None:
     layout = Layout(str(tmp_path))
     layout.make()
-    _loglinks.add(layout, run(pod(name="gone")))
+    loglinks.add(layout, run(pod(name="gone")))
     (layout.log_links / "positions.db").touch()
     (layout.log_links / "other.log").symlink_to("/var/log/other.log")
-    _loglinks.sync(layout, [run(pod(name="x" * 253)), run(pod(), restarts=2)])
+    loglinks.sync(layout, [run(pod(name="x" * 253)), run(pod(), restarts=2)])
     assert sorted(os.listdir(layout.log_links)) == [
         "other.log",
         "positions.db",

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.componentbase.tracing.spans import Span
 from minik8s.kubeclient import ApiError
-from minik8s.kubelet.pods._milestones import Milestones
+from minik8s.kubelet.pods.milestones import Milestones
 
 POD = {"metadata": {"name": "web"}, "spec": {"initContainers": [{"name": "proxy", "restartPolicy": "Always"}]}}
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}

@@ -7,8 +7,8 @@ import pytest
 
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.nodecopy import copy
-from minik8s.kubelet.volumes._nodefiles import NodeFiles
 from minik8s.kubelet.volumes.hostpath import NodeMount
+from minik8s.kubelet.volumes.nodefiles import NodeFiles
 
 
 @pytest.fixture

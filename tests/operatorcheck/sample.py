@@ -15,7 +15,7 @@ from collections import Counter
 from types import SimpleNamespace
 from unittest import mock
 
-from minik8s.cli.local._operator import _read_manifests
+from minik8s.cli.local.operator import _read_manifests
 from minik8s.operatorcheck._explorer import Explorer
 from minik8s.operatorcheck._points import CLASSES, schedule
 from minik8s.operatorcheck._search import Limits

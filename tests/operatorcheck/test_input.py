@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cli.__main__ import main
-from minik8s.cli.local._operator import _read_manifests
+from minik8s.cli.local.operator import _read_manifests
 from minik8s.operatorcheck._earlier import read_accepted
 from minik8s.operatorcheck._sandbox import Root
 from minik8s.operatorcheck._setup import Setup, expanded

@@ -7,10 +7,10 @@ Upstream: ``pkg/registry/admissionregistration/*/authz.go``.
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.user import User
 
 _GROUP = "admissionregistration.k8s.io"
 _POLICIES = ("mutatingadmissionpolicies", "validatingadmissionpolicies")

@@ -7,12 +7,12 @@ from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Schema, schema_for, schema_of_kind
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.policies.mutating import MutatingPolicy, Mutation
 from minik8s.apiserver.admission.policies.source import Invocation, PolicySource
 from minik8s.apiserver.admission.reinvocation import reinvocation_context
 from minik8s.apiserver.admission.webhooks.objects import to_storage_version
 from minik8s.apiserver.admission.webhooks.review import kind_of
-from minik8s.apiserver.admission_chain import Attributes
 
 MutatingInvocation = Invocation[MutatingPolicy]
 

@@ -10,13 +10,13 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.expressions import values_of
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.matching import of_resources
 from minik8s.apiserver.admission.policies.params import ConfigurationError, endpoint_of, params
 from minik8s.apiserver.admission.policies.policy import Policy
 from minik8s.apiserver.admission.webhooks.objects import versioned_objects
-from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.context import Context
 
 P = TypeVar("P", bound=Policy)

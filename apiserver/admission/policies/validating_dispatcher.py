@@ -7,9 +7,9 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.policies.source import Binding, PolicySource
 from minik8s.apiserver.admission.policies.validating import Denial, ValidatingPolicy
-from minik8s.apiserver.admission_chain import Attributes
 
 #: The audit annotation that records a failed validation.
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"

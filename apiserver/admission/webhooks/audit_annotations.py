@@ -3,8 +3,8 @@
 import orjson
 
 from minik8s.apimachinery.names import qualified_name
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.webhooks.hooks import Hook
-from minik8s.apiserver.admission_chain import Attributes
 
 _STEPS = {"admit": "mutation", "validating": "validating"}
 

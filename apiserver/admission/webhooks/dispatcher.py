@@ -15,13 +15,13 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import new_uid
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.reinvocation import reinvocation_context
 from minik8s.apiserver.admission.webhooks import audit_annotations, review
 from minik8s.apiserver.admission.webhooks.hooks import Hook
 from minik8s.apiserver.admission.webhooks.metrics import webhook_metrics
 from minik8s.apiserver.admission.webhooks.objects import patched, versioned_objects
 from minik8s.apiserver.admission.webhooks.review import AdmissionResponse, InvalidReview
-from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
 from minik8s.componentbase.tracing import tracehooks

@@ -14,8 +14,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, json_patch
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import DecodeError, decode_typed
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.webhooks.review import kind_of
-from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import copy_of
 from minik8s.apiserver.request import MAX_BODY

@@ -11,8 +11,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apimachinery.subresources import subresource
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.matching import namespace_of
-from minik8s.apiserver.admission_chain import Attributes
 
 #: The supported AdmissionReview versions, the same as upstream's.
 VERSIONS = ("v1", "v1beta1")

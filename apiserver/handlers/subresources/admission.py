@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.subresources import subresource
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.decode import Options

@@ -4,7 +4,7 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
-from minik8s.apiserver.admission_chain import Chain
+from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode

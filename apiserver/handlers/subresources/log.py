@@ -4,12 +4,12 @@ from urllib.parse import quote, urlencode
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver import sockets
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
+from minik8s.apiserver.handlers import sockets
+from minik8s.apiserver.handlers.queryoptions import PodLogOptions
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
 from minik8s.apiserver.kubelet import raise_for_status
-from minik8s.apiserver.queryoptions import PodLogOptions
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream
 

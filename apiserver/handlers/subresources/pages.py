@@ -7,8 +7,8 @@ therefore processed in chunks, and a compressed page is rewritten only if it sta
 import zlib
 from collections.abc import AsyncIterator
 
-from minik8s.apiserver._timeslice import next_turn
 from minik8s.apiserver.handlers.subresources.links import Links, Rewriter
+from minik8s.apiserver.timeslice import next_turn
 from minik8s.componentbase.net.httpstream import StreamedResponse
 
 #: Small chunks are gathered up to this size before rewriting, so that they cost no more than large ones.

@@ -12,10 +12,10 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.websocket import without_token
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
+from minik8s.apiserver.handlers.queryoptions import PodStreamOptions
 from minik8s.apiserver.handlers.subresources.admission import admit_connection
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
 from minik8s.apiserver.kubelet import raise_for_status
-from minik8s.apiserver.queryoptions import PodStreamOptions
 from minik8s.apiserver.request import Request
 from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httpstream import HttpError

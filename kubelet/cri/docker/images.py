@@ -7,7 +7,7 @@ from typing import Any
 
 from minik8s.kubelet.cri.api import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.images import _replaced, hostimage
+from minik8s.kubelet.images import hostimage, replaced
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
 
@@ -93,7 +93,7 @@ class DockerImages:
             if local is None:
                 raise hostimage.not_in_a_registry(image)
             return local.id
-        async with _replaced.replacing(self._engine) as names:
+        async with replaced.replacing(self._engine) as names:
             await self._engine.pull(reference.name, reference.digest or reference.tag, auth)
             names.append(image)
         return str((await self._engine.call("inspect_image", image))["Id"])

@@ -25,7 +25,7 @@ from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
-from minik8s.kubelet.images import _replaced, hostimage
+from minik8s.kubelet.images import hostimage, replaced
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
 
@@ -243,7 +243,7 @@ class DockerRuntime:
         await self._pins.release(container_id)
         self._start_errors.pop(container_id, None)
         await self._watcher.stop_log_pump(container_id)
-        await _replaced.free(self._engine)
+        await replaced.free(self._engine)
 
     async def list_containers(self) -> list[api.Container]:
         return [objects.container(entry) for entry in await self._containers.of_type("container")]

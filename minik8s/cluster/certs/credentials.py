@@ -19,7 +19,7 @@ from minik8s.cluster.state.home import Home, flock
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
-_AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
+AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
 #: Certificates are checked this many times per lifetime, and at least once a day.
 _CHECKS_PER_LIFETIME = 12
 _MAX_INTERVAL = 86_400.0
@@ -34,7 +34,7 @@ def write(spec: Spec, home: Home, plan: Plan, *, durable: bool = True) -> list[s
 
     with flock(home.run / "credentials.lock", lambda: None):
         pki = Pki(home.pki, validity=spec.validity)
-        for name in _AUTHORITIES:
+        for name in AUTHORITIES:
             pki.authority(name, f"mk8s-{spec.name}-{name.replace('/', '-')}")
         pki.ensure_signing_key("sa")
         for request in plan.certificates:
@@ -54,7 +54,7 @@ def write(spec: Spec, home: Home, plan: Plan, *, durable: bool = True) -> list[s
 def sync(home: Home) -> None:
     """Flush the CAs and the signing key to disk. :func:`write` makes everything else again if it is damaged."""
     if not home.temporary:
-        keys = [home.pki / f"{name}.key" for name in _AUTHORITIES]
+        keys = [home.pki / f"{name}.key" for name in AUTHORITIES]
         certificates = [key.with_suffix(".crt") for key in keys]
         statefile.sync_all([*keys, *certificates, home.pki / "sa.key", home.pki, home.path])
 

@@ -71,7 +71,7 @@ class Host(NamedTuple):
 
 
 def _user_namespaces(host: Host) -> Finding | None:
-    if host.spec.rootless or not (error := _unshare_error()):
+    if host.spec.rootless or not (error := unshare_error()):
         return None
     lost = "no image from a registry runs, no volume can be mounted, and containers are plain processes"
     cause, fix = remedies.user_namespaces()
@@ -90,7 +90,7 @@ def _user_namespaces(host: Host) -> Finding | None:
     return Finding(cause, lost, "\n       ".join(fixes), fatal=not host.accept_less)
 
 
-def _unshare_error() -> str:
+def unshare_error() -> str:
     """Try to create the namespaces that the native runtime needs for a pod. Return the error, or an empty string."""
     flags = ["--user", "--map-root-user", "--mount", "--ipc", "--uts", "--pid", "--fork", "--mount-proc"]
     try:

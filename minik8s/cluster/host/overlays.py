@@ -4,7 +4,7 @@ import os
 import tempfile
 from pathlib import Path
 
-from minik8s.cluster.host import _filesystem as filesystem
+from minik8s.cluster.host import filesystem
 from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -20,8 +20,8 @@ def obstacle(directory: Path) -> str:
 
 
 def _try_layers(scratch: Path) -> None:
-    syscalls.unshare(filesystem._CLONE_NEWNS)
-    filesystem._mount("", "/", flags=filesystem._MS_REC | filesystem._MS_PRIVATE)
+    syscalls.unshare(syscalls.CLONE_NEWNS)
+    filesystem._mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
     for name in ("usr", "etc"):
         for part in ("upper", "work", "merged"):
             (scratch / name / part).mkdir(parents=True)

@@ -17,9 +17,9 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import (
-    _iproute,
     controlplanes,
     csr,
+    iproute,
     joinedhost,
     sharedsettings,
     store,
@@ -241,7 +241,7 @@ def _source_address(first: str) -> str:
     """Return the source address that this host uses to reach the IP address ``first``. Raises ClusterError if that is
     local.
     """
-    route = _iproute.route_to(first)
+    route = iproute.route_to(first)
     if route.get("type") == "local" or route.get("dev") == "lo":
         raise ClusterError(f"{first} is this machine itself: mk8s node add gives a cluster one more node here")
     return str(route["prefsrc"])

@@ -20,7 +20,7 @@ from minik8s.apimachinery import hollow, meta, podnetworks
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import edge, gateway, network
-from minik8s.cluster.machines import _iproute, tunnels, wireguard
+from minik8s.cluster.machines import iproute, tunnels, wireguard
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import GATEWAY
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
@@ -279,7 +279,7 @@ def _ensure_chain(hook: str, match: str, chain: str, rules: Iterable[str]) -> No
 def _sync_routes(spec: Spec, wanted: dict[str, str], routed_hosts: Collection[str] = ()) -> None:
     """Route each CIDR in ``wanted`` via its host, through the tunnel if that is one of ``routed_hosts``."""
     tunnel = tunnels.device(spec)
-    routes = _iproute.routes_within(spec.subnet, _PROTOCOL)
+    routes = iproute.routes_within(spec.subnet, _PROTOCOL)
     current = {route["dst"]: (route.get("gateway", _UNREACHABLE), route.get("dev") == tunnel) for route in routes}
     for cidr in current.keys() - wanted.keys():
         network.run(["ip", "route", "flush", "exact", cidr, "proto", _PROTOCOL])

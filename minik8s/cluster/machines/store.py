@@ -9,7 +9,7 @@ import contextlib
 from typing import Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.joined import _peer_url
+from minik8s.cluster.planning.overrides import member_peer_url
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -43,7 +43,7 @@ async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
         for member in await _list_members(store):
             if member["name"] not in spec.members:
                 continue
-            peer_urls = [_peer_url(spec, address, member["name"])]
+            peer_urls = [member_peer_url(spec, address, member["name"])]
             if member["peerURLs"] != peer_urls:
                 await _member_call(store, "update", ID=member["ID"], peerURLs=peer_urls)
 

@@ -14,9 +14,10 @@ from minik8s.cluster.host.networking import gateway
 from minik8s.cluster.planning import joined
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import zygote
+from minik8s.cluster.processes.runner import log_line
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.supervisor import Supervisor, log_line
+from minik8s.cluster.supervisor import Supervisor
 
 MODULE = "minik8s.cluster.machines.supervisor"
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.machines import _iproute
+from minik8s.cluster.machines import iproute
 from minik8s.cluster.state.spec import Spec
 
 #: Not one of the standard VXLAN ports, which another program may use.
@@ -52,7 +52,7 @@ def is_routed(machine: str) -> bool:
     """Return whether the route to a host goes through a gateway. Raises ClusterError if the address is local or not
     unicast.
     """
-    route = _iproute.route_to(machine)
+    route = iproute.route_to(machine)
     if route.get("type", "unicast") != "unicast":
         raise ClusterError(f"{machine} is not another machine's address: its route is {route['type']}")
     return "gateway" in route
@@ -81,7 +81,7 @@ def ensure(spec: Spec, end: VxlanEndpoint, far: list[str]) -> None:
 
 def _tunnel_mtu(machine: str) -> int:
     """Return the MTU for a tunnel to a host: the outgoing link's, less the VXLAN overhead."""
-    uplink = _iproute.route_to(machine)["dev"]
+    uplink = iproute.route_to(machine)["dev"]
     return int(network.all_links()[uplink]["mtu"]) - _OVERHEAD
 
 

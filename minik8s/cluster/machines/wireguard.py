@@ -36,7 +36,7 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import gateway, network
-from minik8s.cluster.machines import _iproute
+from minik8s.cluster.machines import iproute
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import WIREGUARD_PORT
 from minik8s.cluster.state.home import Home
@@ -119,7 +119,7 @@ def node_annotations(home: Home, first: str) -> dict[str, str | None]:
 
     ``first`` is the hub's IP address. Without a hub, or if a router is before it, the published address is None.
     """
-    route = _iproute.route_to(first) if first else {}
+    route = iproute.route_to(first) if first else {}
     return {KEY: public_key(home), ADDRESS: None if "gateway" in route else route.get("prefsrc")}
 
 
@@ -234,7 +234,7 @@ def parse_hub(config: Mapping[str, Any]) -> dict[str, Any]:
 
 def spoke_settings(config: Mapping[str, Any], pod_cidr: IPv4Network) -> WireGuardSettings:
     """Return a spoke's settings from the network ConfigMap's data. Until a hub has listed its key, that is empty."""
-    hub = parse_hub(config) if "wireguard" in config else {"key": "", "port": 0}
+    hub: dict[str, Any] = parse_hub(config) if "wireguard" in config else {"key": "", "port": 0}
     return {"key": hub["key"], "port": hub["port"], "network": str(pod_cidr), "address": str(pod_cidr[1])}
 
 
@@ -324,7 +324,7 @@ def _sync_routes(spec: Spec, cidrs: set[str]) -> None:
 
     Each also gets an unreachable fallback route, so that nothing is sent unencrypted if the device is gone.
     """
-    routes = _iproute.routes_within(spec.subnet, _PROTOCOL)
+    routes = iproute.routes_within(spec.subnet, _PROTOCOL)
     fallbacks = {route["dst"] for route in routes if route.get("type") == "unreachable"}
     tunnelled = {route["dst"] for route in routes if route.get("type") != "unreachable"}
     for cidr in tunnelled - cidrs:

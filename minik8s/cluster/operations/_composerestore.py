@@ -7,14 +7,14 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations import _datadirs, _localize
+from minik8s.cluster.operations import _localize, datadirs
 from minik8s.cluster.operations.down import take_down
-from minik8s.cluster.planning._compose import MAX_NODES
-from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.planning.compose import MAX_NODES
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
-from minik8s.cluster.providers.compose import _provision, _toolbox
-from minik8s.cluster.providers.compose._provider import ComposeProvider
+from minik8s.cluster.providers.compose import provision, toolbox
+from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
@@ -34,7 +34,7 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
     if existing:
         provider = registry.provider_of_remains(home)
     else:
-        provider = registry.provider_for(home, _provision.desired_spec(options, home, None))
+        provider = registry.provider_for(home, provision.desired_spec(options, home, None))
     if not isinstance(provider, ComposeProvider):
         raise ClusterError(f"cluster {home.name} does not run under Compose, as the saved one did: use another --name")
     project = provider.project
@@ -52,7 +52,7 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
             )
         command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
         keep = ["env", f"{_KEEP_ADMIN}=1"] if project.is_inside else []
-        if _toolbox.run(project, provider.spec, [*keep, *command], source=file):
+        if toolbox.run(project, provider.spec, [*keep, *command], source=file):
             raise ClusterError(f"cluster {home.name} was not restored")
     except BaseException:
         if not existing:
@@ -68,7 +68,7 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
 
 
 def has_data() -> bool:
-    return (_toolbox.PKI / "ca.key").exists()
+    return (toolbox.PKI / "ca.key").exists()
 
 
 def move_in(staged: Home, home: Home, progress: Progress) -> None:
@@ -77,18 +77,18 @@ def move_in(staged: Home, home: Home, progress: Progress) -> None:
     provider = ComposeProvider(home, Spec.load(home))
     had_data = has_data()
     provider.stop([name for name in provider.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
-    contents = _datadirs.read(staged, staged.etcd("etcd-0"))
+    contents = datadirs.read(staged, staged.etcd("etcd-0"))
     changes = _localize.changes(contents.values, provider.spec, home)
-    previous_store = _datadirs.rebuild(home, provider.spec, contents.source, changes, rewinds=True)
+    previous_store = datadirs.rebuild(home, provider.spec, contents.source, changes, rewinds=True)
     assert previous_store
     aside = previous_store.parent
-    _toolbox.copy_authorities(_toolbox.PKI, aside / "pki")
-    _toolbox.copy_authorities(staged.pki, _toolbox.PKI)
+    toolbox.copy_authorities(toolbox.PKI, aside / "pki")
+    toolbox.copy_authorities(staged.pki, toolbox.PKI)
     _move_files(home, aside)
     _move_files(staged, home.path)
     os.sync()
     if had_data:
-        progress.done(f"the previous data is kept in the volume pki, in {aside.relative_to(_toolbox.PKI)}")
+        progress.done(f"the previous data is kept in the volume pki, in {aside.relative_to(toolbox.PKI)}")
 
 
 def _move_files(source: Home, target: Path) -> None:

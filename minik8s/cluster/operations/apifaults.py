@@ -83,7 +83,7 @@ class FaultClient:
         return await asyncio.gather(*map(send, self._configs, paths_by_server))
 
 
-def _summarize(faults: Sequence[InjectedFault], total: int, seed: int) -> str:
+def summarize(faults: Sequence[InjectedFault], total: int, seed: int) -> str:
     """Return how many faults of each kind struck each client. ``faults`` are the last of ``total``."""
     if not total:
         return f"no fault was injected with seed {seed}"

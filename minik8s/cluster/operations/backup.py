@@ -21,7 +21,7 @@ import orjson
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import sharedsettings, storepeers
-from minik8s.cluster.operations import _archive, _datadirs, _flagfiles, _livestore, _localize, down, rejoin, repair
+from minik8s.cluster.operations import _archive, _flagfiles, _livestore, _localize, datadirs, down, rejoin, repair
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
@@ -52,7 +52,7 @@ def save(home: Home, file: Path, progress: Progress) -> None:
     with failure.exclusively(home, progress.note):
         check_target(home, file)
         Inventory(home).require_data()
-        _datadirs.finish_rebuild(home)
+        datadirs.finish_rebuild(home)
         spec = repair.local_spec(home)
         down.with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=spec.rootless)
     if spec.runtime != "native":
@@ -81,7 +81,7 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         (scratch / _HEADER).write_bytes(orjson.dumps(header))
         versions = _volume_versions(home)
         _save_store(home, spec, scratch / _STORE)
-        stored = _datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
+        stored = datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
         _check_volumes(contents, _localize.volumes(stored.values, spec, home), home, progress)
 
         added = {_flagfiles.FOLDER: scratch, **_flagfiles.embed(spec, home, location, progress)}
@@ -155,7 +155,7 @@ def _save_store(home: Home, spec: Spec, target: Path) -> None:
             + disk.hint(home)
         )
     else:
-        _datadirs.export(home, repair.newest_of_quorum(home, spec).source, target)
+        datadirs.export(home, repair.newest_of_quorum(home, spec).source, target)
 
 
 async def _download_snapshot(home: Home, member: str, target: Path) -> None:
@@ -264,8 +264,8 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress) -> None:
         spec = _restored_spec(staged, progress)
     try:
         changes = _part_from_others(staged, spec, home, header["location"], progress)
-        _datadirs.rebuild(staged, spec, staged.path / _STORE, changes, rewinds=True)
-    except _datadirs.DamagedStore as error:
+        datadirs.rebuild(staged, spec, staged.path / _STORE, changes, rewinds=True)
+    except datadirs.DamagedStore as error:
         raise _invalid(file, str(error).replace(f"{staged.path}/", "")) from None
     (staged.path / _STORE).unlink()
     staged.create()
@@ -291,7 +291,7 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
             raise _archive.InvalidArchive(f"{name} is missing")
     try:
         spec = Spec.from_dict(orjson.loads(staged.spec_file.read_bytes()))
-        is_valid = _datadirs.peer_urls(staged, spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
+        is_valid = datadirs.peer_urls(staged, spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
     except (ClusterError, ValueError, TypeError, KeyError, AttributeError):
         is_valid = False
     if not is_valid:
@@ -307,7 +307,7 @@ def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progres
     """Prepare a control plane that was one of several to be the only one. Return the changes to its stored objects."""
     if not spec.admits_control_planes:
         return {}
-    values = _datadirs.read(staged, staged.path / _STORE).values
+    values = datadirs.read(staged, staged.path / _STORE).values
     # An earlier release's backup names the other control planes only in its objects.
     servers = {key.removeprefix(_API_SERVERS) for key in values if key.startswith(_API_SERVERS)}
     guessed = [f"https://{address}:2379" for address in sorted(servers - {machine.address(spec), spec.host_address})]

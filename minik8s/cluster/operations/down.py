@@ -12,10 +12,10 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations import faults, orphans
-from minik8s.cluster.operations._datadirs import put_aside
+from minik8s.cluster.operations.datadirs import put_aside
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _teardown, registry
-from minik8s.cluster.providers._teardown import start_removing_pods, wait_for_pod_removal
+from minik8s.cluster.providers import registry, teardown
+from minik8s.cluster.providers.teardown import start_removing_pods, wait_for_pod_removal
 from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
@@ -71,9 +71,9 @@ def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: floa
             with_pod_owners(home, lambda: _purge(home, progress), is_rootless=is_rootless)
         return purge
     if purge and spec and "store-elsewhere" in spec.settings:
-        from minik8s.cluster.operations import _settings
+        from minik8s.cluster.operations import settingssync
 
-        _settings.release(spec, home)
+        settingssync.release(spec, home)
     if spec and home.processes_recorded() and (former := origin.former(home.path)):
         _clean_up_former_place(home, spec, former, progress)
     return with_pod_owners(home, lambda: _take_down(home, progress, grace_period, purge=purge), is_rootless=is_rootless)
@@ -159,7 +159,7 @@ def remove_orphan(home: Home, progress: Progress) -> bool:
     member = min((record.pid for _, record in orphan.processes), default=0)
     problems = with_pod_owners(home, remove_processes, member=member)
     problems += network.remove(spec, str(orphan.home.path)) if spec.bridged else []
-    _teardown.require_removed(problems)
+    teardown.require_removed(problems)
     for place in orphan.places():
         contents = Inventory(place)
         contents.unmount()
@@ -173,7 +173,7 @@ def remove_orphan(home: Home, progress: Progress) -> bool:
 def _clean_up_former_place(home: Home, spec: Spec, former: str, progress: Progress) -> None:
     """Stop a cluster that was moved while it ran, and remove what is named after its former directory."""
     faults.resume_all(home)
-    _teardown.stop_processes(home, progress, at_once=False)
+    teardown.stop_processes(home, progress, at_once=False)
     problems = wait_for_pod_removal(start_removing_pods(spec, Home.at(former), spec.node_names, even_if_gone=True))
     if spec.bridged and not spec.rootless:
         problems += network.remove(spec, former)

@@ -18,7 +18,7 @@ from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.machines.sharedimages import Archive
 from minik8s.cluster.operations import _imagecopies, membership
 from minik8s.cluster.planning import machine
-from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure

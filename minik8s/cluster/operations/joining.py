@@ -21,10 +21,10 @@ from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, wireguard
 from minik8s.cluster.machines.supervisor import MODULE
-from minik8s.cluster.operations import _relocation, _settings, down, rejoin
+from minik8s.cluster.operations import down, rejoin, relocation, settingssync
 from minik8s.cluster.operations.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.planning import apibalancer, joined, machine
-from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
@@ -113,7 +113,7 @@ def _join_again(home: Home, options: JoinOptions, progress: Progress) -> Spec:
     authority = discovery.find(server, options.token, options.pins)
     if discovery.lineage(x509.load_pem_x509_certificate(authority)) != discovery.lineage(trusted):
         raise ClusterError(refusal)
-    _relocation.claim(home, spec, progress)
+    relocation.claim(home, spec, progress)
     statefile.write(home.pki / "ca.crt", authority, mode=0o644)
     [node] = spec.node_names
     asyncio.run(bootstrap.renew_worker(home, spec, bootstrap.JoinTarget(server, first, node), options.token))
@@ -146,7 +146,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
 
     With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
     """
-    _relocation.claim(home, spec, progress)
+    relocation.claim(home, spec, progress)
     inventory.record_location(home)
     # A supervisor of an earlier release would not start the balancer.
     if API_BALANCER not in spec.ports and not control.supervisor_alive(home):
@@ -159,7 +159,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
     if joined.is_control_plane(spec) and "votes" not in spec.settings["joined"]:
         _promote_member(home, spec, progress)
     elif joined.is_control_plane(spec) and not adopt_running:
-        _settings.catch_up(spec, home)
+        settingssync.catch_up(spec, home)
     asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
     if not adopt_running:  # an upgrade may be the fix for unhealthy processes
         asyncio.run(_await_processes(home, spec, timeout))
@@ -192,10 +192,10 @@ def reconfigure(home: Home, spec: Spec, options: UpOptions, progress: Progress) 
         progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
     spec.settings.update(cast("Settings", requested))
     timeout = options.timeout or STALL_TIMEOUT
-    _settings.prepare(spec, home, progress, timeout)
+    settingssync.prepare(spec, home, progress, timeout)
     spec.save(home)
     start(home, spec, progress, timeout)
-    _settings.publish(spec, home, progress)
+    settingssync.publish(spec, home, progress)
 
 
 def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:

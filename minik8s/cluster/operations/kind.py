@@ -74,7 +74,7 @@ class KindCluster(ClusterConfigFile):
         return home
 
     def _up_with_supervisor(self, options: UpOptions, registry: str, progress: Progress) -> None:
-        for node, name in zip(self._nodes, list(settings._names(self._nodes, self.name)), strict=True):
+        for node, name in zip(self._nodes, list(settings.node_names(self._nodes, self.name)), strict=True):
             node.name = name
         # kind has neither, so projects install their own.
         for addon in {"ingress", "metrics"} - self._config.addons.model_fields_set:

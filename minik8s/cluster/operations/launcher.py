@@ -9,9 +9,9 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations import flags, images
 from minik8s.cluster.operations.up import Result, UpOptions, up
-from minik8s.cluster.planning._upstream.selection import CONTROL_PLANE
 from minik8s.cluster.planning.config import loader, nodes, podnetwork, settings
 from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home

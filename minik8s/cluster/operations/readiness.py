@@ -11,14 +11,14 @@ from minik8s.apimachinery.hollow import LABEL
 from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations._startwatch import StartWatch
 from minik8s.cluster.operations._storewatch import StoreWatch
-from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.operations.startwatch import StartWatch
 from minik8s.cluster.planning.parts import Plan, Process
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
 from minik8s.cluster.processes.health import HealthClient, peak_memory
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _switching as switching
+from minik8s.cluster.providers import switching
 from minik8s.cluster.providers.registry import provider_for, provider_of
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home

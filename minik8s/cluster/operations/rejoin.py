@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster import ClusterError
-from minik8s.cluster.machines import _iproute, store, storepeers
-from minik8s.cluster.operations import _datadirs
+from minik8s.cluster.machines import iproute, store, storepeers
+from minik8s.cluster.operations import datadirs
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
@@ -27,7 +27,7 @@ from minik8s.componentbase.host import statefile
 @contextlib.contextmanager
 def returning(home: Home, spec: Spec, progress: Progress) -> Iterator[None]:
     """Surround the start of this machine's processes. Changes ``spec``, or raises ClusterError if they must not run."""
-    _datadirs.finish_rebuild(home)
+    datadirs.finish_rebuild(home)
     if not machine.is_control_plane(spec):
         _require_valid_certificate(home, spec)
     if adopt_address(spec, progress) and spec.host_is_node:
@@ -90,7 +90,7 @@ def adopt_address(spec: Spec, progress: Progress) -> bool:
         settings["joined"]["address"] = new
     else:  # an address from --listen may be a router's or a load balancer's, so it is not dropped unasked
         new = next((host for host in settings.get("hosts", ()) if ipv4(host) and is_local(host)), "")
-        if not new and "store" in settings and "gateway" not in _iproute.route_to(old):
+        if not new and "store" in settings and "gateway" not in iproute.route_to(old):
             new = _source_address(old)
             settings["hosts"] = [new, *(host for host in settings.get("hosts", ()) if host != old)]
         if not new:
@@ -103,7 +103,7 @@ def adopt_address(spec: Spec, progress: Progress) -> bool:
 
 
 def _source_address(destination: str) -> str:
-    return str(_iproute.route_to(destination)["prefsrc"])
+    return str(iproute.route_to(destination)["prefsrc"])
 
 
 def _require_valid_certificate(home: Home, spec: Spec) -> None:
@@ -133,7 +133,7 @@ async def _announce(home: Home, spec: Spec, progress: Progress) -> list[tuple[st
         )
     if not answers:
         return []
-    peer_urls = {record.own.get(name): url for name, url in _datadirs.peer_urls(home, spec).items()}
+    peer_urls = {record.own.get(name): url for name, url in datadirs.peer_urls(home, spec).items()}
     own = [member for member in answers[0].members if member["ID"] in peer_urls]
     moved = [member for member in own if member["peerURLs"] != [peer_urls[member["ID"]]]]
     learners = [peer_urls[member["ID"]] for member in own if member.get("isLearner")]

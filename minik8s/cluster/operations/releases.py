@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.release import VERSION
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning._options import UpOptions
-from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import flock
 from minik8s.componentbase.host import statefile, system

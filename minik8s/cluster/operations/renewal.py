@@ -4,7 +4,7 @@ import sys
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import remote_access
-from minik8s.cluster.certs.credentials import _AUTHORITIES, write
+from minik8s.cluster.certs.credentials import AUTHORITIES, write
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.providers.registry import provider_for
 from minik8s.cluster.state import disk
@@ -15,7 +15,7 @@ from minik8s.cluster.state.spec import Spec
 def main(folder: str) -> int:
     home = Home.at(folder)
     spec = Spec.load(home)
-    if missing := [f"{name}.key" for name in _AUTHORITIES if not (home.pki / f"{name}.key").exists()]:
+    if missing := [f"{name}.key" for name in AUTHORITIES if not (home.pki / f"{name}.key").exists()]:
         print(f"certificates are not renewed: {', '.join(missing)} is not in {home.pki}")
         return 1
     if renewed := write(spec, home, full_plan(spec, home)):

@@ -15,8 +15,8 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import store, storepeers
-from minik8s.cluster.operations import _datadirs, _livestore, _localize, rejoin, snapshots
-from minik8s.cluster.operations._datadirs import Contents, DamagedStore
+from minik8s.cluster.operations import _livestore, _localize, datadirs, rejoin, snapshots
+from minik8s.cluster.operations.datadirs import Contents, DamagedStore
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
@@ -128,7 +128,7 @@ def describe_damage(home: Home, member: str, reason: str) -> str:
 
 
 def _foreign_format(home: Home, member: str) -> str:
-    return f"{home.etcd(member)} is in etcd's format" if _datadirs.is_in_etcd_format(home.etcd(member)) else ""
+    return f"{home.etcd(member)} is in etcd's format" if datadirs.is_in_etcd_format(home.etcd(member)) else ""
 
 
 def _read_member(home: Home, member: str) -> Contents:
@@ -141,10 +141,10 @@ def _read_member(home: Home, member: str) -> Contents:
 
 
 def _read_files(home: Home, member: str) -> Contents:
-    directory = _datadirs.directory_of(home, member)
+    directory = datadirs.directory_of(home, member)
     if not inventory.has_store_data(directory):
         raise DamagedStore(f"{directory}: the data is missing")
-    return _datadirs.read(home, directory)
+    return datadirs.read(home, directory)
 
 
 async def _read_live(home: Home, member: str, *, serializable: bool = True) -> dict[str, bytes] | None:
@@ -224,14 +224,14 @@ def newest_of_quorum(home: Home, spec: Spec) -> Contents:
 
 def prepare(home: Home, spec: Spec, progress: Progress) -> None:
     """Convert what ``etcdctl snapshot restore`` made, and refuse to start members that would lose the others' data."""
-    _datadirs.finish_rebuild(home)
+    datadirs.finish_rebuild(home)
     if not spec.members:
         return
     with_data = [member for member in spec.members if inventory.has_store_data(home.etcd(member))]
-    restored = [member for member in with_data if _datadirs.is_in_etcd_format(home.etcd(member))]
+    restored = [member for member in with_data if datadirs.is_in_etcd_format(home.etcd(member))]
     missing = [member for member in spec.members if member not in with_data]
     if restored and restored == with_data:
-        _rebuild_from(home, spec, _datadirs.read(home, home.etcd(restored[0])), {}, progress, rewinds=True)
+        _rebuild_from(home, spec, datadirs.read(home, home.etcd(restored[0])), {}, progress, rewinds=True)
         progress.done(f"converted the data that etcdctl restored into {home.etcd(restored[0])}")
     elif restored:
         raise ClusterError(
@@ -265,7 +265,7 @@ def _require_directories(home: Home, spec: Spec) -> None:
 @contextlib.contextmanager
 def _locked(home: Home, progress: Progress) -> Iterator[Spec]:
     with failure.exclusively(home, progress.note):
-        _datadirs.finish_rebuild(home)
+        datadirs.finish_rebuild(home)
         yield local_spec(home)
 
 
@@ -341,14 +341,14 @@ def _expose_members(home: Home, spec: Spec, progress: Progress) -> None:
 
 def _replace_through(home: Home, spec: Spec, live: storepeers.View, member: str, progress: Progress) -> None:
     """Give a member a new ID and no data. It is a learner until it has caught up, so it cannot cost the quorum."""
-    peer_url = _datadirs.peer_urls(home, spec)[member]
+    peer_url = datadirs.peer_urls(home, spec)[member]
     for former in live.members:
         if former.get("name") == member and former["peerURLs"] != [peer_url]:
             asyncio.run(rejoin.require_silent(home, former))
             asyncio.run(store.expel(home, live.url, former["ID"]))
     identity = asyncio.run(store.replace(home, live.url, peer_url, as_learner=True))
     with provider_of(home).stopped([member, "keeper"]) as is_running:  # at its start, the keeper lists this machine
-        aside = _datadirs.reset_member(home, member, identity)
+        aside = datadirs.reset_member(home, member, identity)
         record = storepeers.record_of(live, list(store_members(home)))
         record.own[member] = str(identity["member"])
         storepeers.save(home, record)
@@ -504,7 +504,7 @@ def _rebuild_from(
     source: Path | None = contents.source if contents else None
     localized = _localize.changes(contents.values, spec, home) if contents else {}
     storepeers.save(home, storepeers.Record(storepeers.load(home).others))
-    if aside := _datadirs.rebuild(home, spec, source, {**localized, **changes}, rewinds=rewinds):
+    if aside := datadirs.rebuild(home, spec, source, {**localized, **changes}, rewinds=rewinds):
         progress.done(f"rebuilt the store; its previous data is kept in {aside}")
 
 

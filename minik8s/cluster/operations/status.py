@@ -9,9 +9,9 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations import _machines, faults, lockouts
 from minik8s.cluster.operations.readiness import is_ready
-from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.providers.interface import Provider, Row
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk

@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations import _datadirs, _relocation, orphans
-from minik8s.cluster.operations._desiredspec import desired_spec
-from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.operations import datadirs, orphans, relocation
+from minik8s.cluster.operations.desiredspec import desired_spec
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
@@ -36,7 +36,7 @@ from minik8s.componentbase.host import statefile, system
 from minik8s.componentbase.linux.privileges import has_root
 
 if TYPE_CHECKING:
-    from minik8s.cluster.operations._startwatch import StartWatch
+    from minik8s.cluster.operations.startwatch import StartWatch
 
 __all__ = ["Result", "UpOptions", "start", "up"]
 
@@ -69,9 +69,9 @@ def up(options: UpOptions, progress: Progress) -> Result:
             joining.reconfigure(home, stored, options, progress)
             return Result(home, stored, changed=True)
         if _uses_compose(options, stored, progress):
-            from minik8s.cluster.providers.compose import _provision  # only for Compose
+            from minik8s.cluster.providers.compose import provision  # only for Compose
 
-            provider = registry.provider_for(home, _provision.desired_spec(options, home, stored))
+            provider = registry.provider_for(home, provision.desired_spec(options, home, stored))
             return _run(provider, Startup(options, home, progress, provider.spec, stored, ""))
         if options.kubernetes_version is not None:
             from minik8s.cluster.operations import releases  # only for upstream's binaries
@@ -108,23 +108,23 @@ def _uses_compose(options: UpOptions, stored: Spec | None, progress: Progress) -
         return provider == "compose"
     if selection.CLONE_VARIABLE in os.environ and not options.parent:
         raise ClusterError("this container is part of a cluster already: apply manifests with mk8s apply -f FILE")
-    if options.provider or options.parent or not _needs_compose(options):
+    if options.provider or options.parent or not needs_compose(options):
         return options.provider == "compose"
     progress.note("containers cannot run directly on this machine, so the cluster runs in Docker")
     return True
 
 
-def _needs_compose(options: UpOptions) -> bool:
+def needs_compose(options: UpOptions) -> bool:
     """Return whether the pods of such a cluster cannot run directly on this machine, but can under Compose."""
     if system.LINUX and (options.runtime or not _lacks_user_namespaces()):
         return False
-    from minik8s.cluster.providers.compose import _provision  # only where containers cannot run directly
+    from minik8s.cluster.providers.compose import provision  # only where containers cannot run directly
 
-    return _provision.is_possible(options)
+    return provision.is_possible(options)
 
 
 def _lacks_user_namespaces() -> bool:
-    return not has_root() and remedies.apparmor_restricts() and bool(hostchecks._unshare_error())
+    return not has_root() and remedies.apparmor_restricts() and bool(hostchecks.unshare_error())
 
 
 def _refuse_to_hide_clone(home: Home) -> None:
@@ -150,12 +150,12 @@ def _remove_predecessor(home: Home, progress: Progress) -> None:
 
 
 def _up(options: UpOptions, home: Home, stored: Spec | None, progress: Progress, netns_error: str) -> Result:
-    _relocation.claim(home, stored, progress)  # detaches a moved or copied directory from its former place
+    relocation.claim(home, stored, progress)  # detaches a moved or copied directory from its former place
     spec = desired_spec(home.name, options, stored, netns_error)
     if stored is None and options.system_pods != "none":
-        from minik8s.cluster.operations import _kindlayout  # only with system pods
+        from minik8s.cluster.operations import kindlayout  # only with system pods
 
-        spec = _kindlayout.choose(spec, home, progress, may_use_layout=options.system_pods == "all")
+        spec = kindlayout.choose(spec, home, progress, may_use_layout=options.system_pods == "all")
     return _run(registry.provider_for(home, spec), Startup(options, home, progress, spec, stored, netns_error))
 
 
@@ -167,14 +167,14 @@ def _run(provider: Provider, startup: Startup) -> Result:
     )
     _preflight(provider, startup)
     if shares_store:
-        from minik8s.cluster.operations import _settings  # a cluster on one machine does not need this import
+        from minik8s.cluster.operations import settingssync  # a cluster on one machine does not need this import
 
-        _settings.prepare(spec, home, startup.progress, startup.options.timeout)
+        settingssync.prepare(spec, home, startup.progress, startup.options.timeout)
     with _roll_back_on_failure(provider, startup), failure.explained(home), _watched(provider, startup) as watch:
         began = time.time()
         _launch(provider, startup)
         if shares_store:
-            _settings.catch_up(spec, home)
+            settingssync.catch_up(spec, home)
         if startup.plan.processes:
             from minik8s.cluster.operations.readiness import await_usable  # slow, so after the processes have started
 
@@ -182,7 +182,7 @@ def _run(provider: Provider, startup: Startup) -> Result:
             timeout = startup.options.timeout
             await_usable(startup.spec, home, startup.plan, began, running, timeout, startup.progress, watch=watch())
     if shares_store:
-        _settings.publish(spec, home, startup.progress)
+        settingssync.publish(spec, home, startup.progress)
     return Result(home, startup.spec, startup.changed)
 
 
@@ -212,13 +212,13 @@ def _preflight(provider: Provider, startup: Startup) -> None:
 def _launch(provider: Provider, startup: Startup) -> None:
     if provider.is_running():
         _end_faults(startup)  # undoes injected faults, such as a paused process
-    elif startup.stored and provider.is_beside_data and not _datadirs.are_in_place(startup.home, startup.spec):
+    elif startup.stored and provider.is_beside_data and not datadirs.are_in_place(startup.home, startup.spec):
         from minik8s.cluster.operations import repair  # only if the store's data is missing or was restored
 
         repair.prepare(startup.home, startup.spec, startup.progress)
     with _returning(startup), provider.starting(startup):
         if startup.home.relocating.exists() and not startup.running_components:
-            _relocation.update_store(startup.home, startup.spec, startup.progress)
+            relocation.update_store(startup.home, startup.spec, startup.progress)
 
 
 def _returning(startup: Startup) -> contextlib.AbstractContextManager[None]:
@@ -274,7 +274,7 @@ def _watched(provider: Provider, startup: Startup) -> Iterator[Callable[[], "Sta
 
     @cache
     def watch() -> "StartWatch":
-        from minik8s.cluster.operations._startwatch import StartWatch  # slow, so after the processes have started
+        from minik8s.cluster.operations.startwatch import StartWatch  # slow, so after the processes have started
 
         return StartWatch(provider, startup.progress, starts_before)
 
@@ -301,7 +301,7 @@ def _roll_back_on_failure(provider: Provider, startup: Startup) -> Iterator[None
         yield
     except BaseException as error:
         is_cluster_error = isinstance(error, ClusterError)
-        names_the_disk = isinstance(error, failure._NoSpaceError)
+        names_the_disk = isinstance(error, failure.NoSpaceError)
         hint = failure.disk_hint(home) if is_cluster_error and not names_the_disk else ""
         never_ready = startup.launched and is_cluster_error
         is_failed_resume = startup.launched and startup.stored and isinstance(error, Exception)
@@ -325,7 +325,7 @@ def _roll_back_on_failure(provider: Provider, startup: Startup) -> Iterator[None
 
 def _repair_advice(provider: Provider, *, was_running: bool) -> str:
     """Return the lines that end the error of a failed resume if the cluster is to keep running, else ""."""
-    from minik8s.cluster.operations._startwatch import store_answers  # only after a failure
+    from minik8s.cluster.operations.startwatch import store_answers  # only after a failure
 
     if advice := provider.repair_advice():
         return advice

@@ -5,8 +5,8 @@ The setting ``addon-pods`` asks for that, and ``mk8s kind`` makes it: kind's scr
 
 from dataclasses import replace
 
-from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.parts import Plan, Process
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.spec import Spec
 
 PROVISIONER = "local-volume-provisioner"

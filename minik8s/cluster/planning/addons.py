@@ -11,8 +11,8 @@ from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 GATEWAY = "gateway-0"
 NETNS = "/run/netns"
 #: The numbers of the address pools, which are their third octet.
-_LOAD_BALANCER_POOL = 1
-_GATEWAY_POOL = 2
+LOAD_BALANCER_POOL = 1
+GATEWAY_POOL = 2
 #: What machines serve to each other, and no Service may take: SSH, etcd, the kubelet, the proxy and VXLAN.
 _MACHINE_PORTS = (22, 2379, 2380, 10250, 10256, 8482)
 #: The first cluster's WireGuard port; each cluster adds its slot number.
@@ -39,7 +39,7 @@ def pool(spec: Spec, number: int) -> str:
 
     If the host has no route to the nodes, the pool is a loopback network specific to the cluster.
     """
-    if spec.bridged and not (spec.rootless and number == _LOAD_BALANCER_POOL):
+    if spec.bridged and not (spec.rootless and number == LOAD_BALANCER_POOL):
         return f"{spec.prefix}.{number}.0/24"
     second_octet = 100 + spec.ports.get("apiserver-0", 0) % 100
     return f"127.{second_octet}.{number}.0/24"
@@ -72,7 +72,7 @@ def _ingress_controller(spec: Spec, home: Home) -> Process:
         https_port=spec.ports.get("ingress/https", 443),
         healthz_port=health_port,
         publish_status_address=spec.reached_at(GATEWAY),
-        gateway_pool=pool(spec, _GATEWAY_POOL),
+        gateway_pool=pool(spec, GATEWAY_POOL),
         tls_cert_file=home.pki / "ingress-server.crt",
         tls_private_key_file=home.pki / "ingress-server.key",
     )
@@ -112,7 +112,7 @@ def _balancing(spec: Spec, *, routed: bool) -> dict[str, str]:
     """Return the cloud provider's flags for its address pool and node network. ``routed`` says that the host has routes
     to the nodes.
     """
-    addresses = pool(spec, _LOAD_BALANCER_POOL)
+    addresses = pool(spec, LOAD_BALANCER_POOL)
     if not routed:
         return {"load_balancer_pool": addresses, "node_network": ""}
     nodes = f"{spec.host_address.rpartition('.')[0]}.0/24"

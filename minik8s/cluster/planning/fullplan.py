@@ -14,7 +14,7 @@ from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 
 #: The network namespace that stands in for the host.
 HOST = "host"
-_HOST_PATH = f"/run/netns/{HOST}"
+HOST_PATH = f"/run/netns/{HOST}"
 #: The port of the relay that carries outgoing TCP and DNS to the machine's network.
 EGRESS_PORT = 10253
 _BIND = "--bind-address="
@@ -35,7 +35,7 @@ def full_plan(spec: Spec, home: Home) -> Plan:
     if spec.rootless:
         place(cluster_plan, spec, home)
     if "layout" in spec.settings:
-        from minik8s.cluster.planning import _kubeadm as layout
+        from minik8s.cluster.planning import kubeadm as layout
 
         layout.redirect_clients(cluster_plan, spec)
     federation.add_to_plan(cluster_plan, spec, home)
@@ -45,7 +45,7 @@ def full_plan(spec: Spec, home: Home) -> Plan:
 
 def _core_plan(spec: Spec, home: Home) -> Plan:
     if "layout" in spec.settings:
-        from minik8s.cluster.planning import _kubeadm as layout
+        from minik8s.cluster.planning import kubeadm as layout
 
         return layout.plan(spec, home)
     cluster_plan = plan(spec, home)
@@ -54,7 +54,7 @@ def _core_plan(spec: Spec, home: Home) -> Plan:
 
         overrides.apply(cluster_plan, spec, home)
     if "upstream" in spec.settings:
-        from minik8s.cluster.planning._upstream import plan as upstream
+        from minik8s.cluster.planning.upstream import plan as upstream
 
         upstream.apply(cluster_plan, spec, home)
     if "addon-pods" in spec.settings:
@@ -127,7 +127,7 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
     # Upstream's API server takes no socket from the supervisor.
     relayed = [process.name for process in plan.processes if process.program and process.name in spec.api_names]
     forwards += [f"tcp:{address}:{port}:127.0.0.1:{port}" for port in map(spec.api_port_of, relayed)]
-    flags = flags_of(secure_port=health, network=_HOST_PATH, way_out=EGRESS_PORT)
+    flags = flags_of(secure_port=health, network=HOST_PATH, way_out=EGRESS_PORT)
     if spec.nodes:
         plan.identities.append(Identity("published", "system:kube-proxy", "proxy", spec.api_url()))
         nodes = "|".join(spec.node_address(node) for node in spec.node_names)

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from minik8s.cluster.planning import addons, apibalancer, federation, overrides
 from minik8s.cluster.planning.overrides import JOINABLE as JOINABLE
-from minik8s.cluster.planning.overrides import _peer_url as _peer_url
 from minik8s.cluster.planning.overrides import agent_process as agent_process
 from minik8s.cluster.planning.overrides import expose_members as expose_members
 from minik8s.cluster.planning.parts import Plan

@@ -74,7 +74,7 @@ def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> Non
     ``known`` lists the existing members, in the form of ``--initial-cluster``.
     """
     initial_cluster = [known] if known else []
-    initial_cluster += [f"{member}={_peer_url(spec, address, member)}" for member in spec.members]
+    initial_cluster += [f"{member}={member_peer_url(spec, address, member)}" for member in spec.members]
     for number, process in enumerate(plan.processes):
         if process.tier == STORE:
             client = spec.port(f"{process.name}/client")
@@ -94,7 +94,7 @@ def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> Non
     ]
 
 
-def _peer_url(spec: Spec, address: str, member: str) -> str:
+def member_peer_url(spec: Spec, address: str, member: str) -> str:
     port = spec.port(f"{member}/peer")
     return f"https://{address}:{port}"
 

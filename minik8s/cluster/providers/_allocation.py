@@ -5,7 +5,7 @@ from ipaddress import IPv4Network
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, podsubnet, ports
-from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, machine_lock

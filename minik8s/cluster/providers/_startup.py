@@ -9,10 +9,10 @@ from minik8s.cluster.certs import credentials
 from minik8s.cluster.host import hostchecks
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning import machine
-from minik8s.cluster.planning._upstream import checks
 from minik8s.cluster.planning.fullplan import full_plan
+from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.processes import control, loadedcode
-from minik8s.cluster.providers import _switching
+from minik8s.cluster.providers import switching
 from minik8s.cluster.providers._allocation import allocate_network, check_subnet
 from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state import inventory, pidfile
@@ -77,7 +77,7 @@ def starting(startup: Startup, provision_nodes: Callable[[Startup], None]) -> It
     stored = startup.stored
     _create_directories(startup)
     if stored and stored.settings.get("upstream") != spec.settings.get("upstream"):
-        _switching.vacate_nodes(stored, spec, home, startup.progress)
+        switching.vacate_nodes(stored, spec, home, startup.progress)
     supervisor = control.supervisor_alive(home)
     startup.running_components = _running_components(home)
     _announce(startup, is_running=bool(supervisor))

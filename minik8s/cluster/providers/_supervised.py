@@ -72,9 +72,9 @@ class SupervisedProvider(Provider):
             self.home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
 
     def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
-        from minik8s.cluster.providers import _teardown
+        from minik8s.cluster.providers import teardown
 
-        return _teardown.shut_down(self.home, self.spec, self._shutdown_order(), progress, grace_period, purge=purge)
+        return teardown.shut_down(self.home, self.spec, self._shutdown_order(), progress, grace_period, purge=purge)
 
     def _shutdown_order(self) -> list[list[str]]:
         return [self.spec.node_names]
@@ -172,14 +172,14 @@ class SupervisedProvider(Provider):
         """The control plane needs no node."""
 
     def remove_node(self, node: str) -> None:
-        from minik8s.cluster.providers import _teardown
+        from minik8s.cluster.providers import teardown
 
-        self.in_network(partial(_teardown.remove_node, self.home, self.spec, node))
+        self.in_network(partial(teardown.remove_node, self.home, self.spec, node))
 
     def reboot(self, node: str) -> None:
-        from minik8s.cluster.providers import _teardown
+        from minik8s.cluster.providers import teardown
 
-        self.in_network(partial(_teardown.reboot, self.home, self.spec, node))
+        self.in_network(partial(teardown.reboot, self.home, self.spec, node))
 
     def enter(self, node: str, command: list[str]) -> int:
         from minik8s.cluster.providers import _nsenter

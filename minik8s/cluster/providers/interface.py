@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import disk

@@ -16,7 +16,7 @@ def provider_of(home: Home) -> Provider:
         raise ClusterError(
             f"there is no cluster {home.name} in {home.path.parent}; make it with: mk8s up --name {home.name}"
         )
-    from minik8s.cluster.providers.compose._provider import ComposeProvider
+    from minik8s.cluster.providers.compose.provider import ComposeProvider
 
     return ComposeProvider(home, None)
 
@@ -30,7 +30,7 @@ def provider_of_remains(home: Home) -> Provider:
 def provider_for(home: Home, spec: Spec) -> Provider:
     """Return the provider that runs ``spec``, which need not be stored yet."""
     if "compose" in spec.settings:
-        from minik8s.cluster.providers.compose._provider import ComposeProvider
+        from minik8s.cluster.providers.compose.provider import ComposeProvider
 
         return ComposeProvider(home, spec)
     if "layout" in spec.settings:

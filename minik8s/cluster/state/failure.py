@@ -11,7 +11,7 @@ from minik8s.cluster.state.home import Home
 _TRACEBACK_PREFIXES = ("  ", "Traceback (most recent call")
 
 
-class _NoSpaceError(ClusterError):
+class NoSpaceError(ClusterError):
     """The disk is full. The message already names it and the remedy."""
 
 
@@ -24,7 +24,7 @@ def explained(home: Home) -> Iterator[None]:
         raise
     except OSError as error:
         if disk.is_no_space(error):
-            raise _NoSpaceError(disk.explain(error, home)) from None
+            raise NoSpaceError(disk.explain(error, home)) from None
         where = f"{error.filename}: " if error.filename else ""
         raise ClusterError(f"{where}{error.strerror or error}") from error
     except subprocess.SubprocessError as error:

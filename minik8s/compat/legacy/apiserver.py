@@ -3,11 +3,12 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
-from minik8s.apiserver.admission_chain import Attributes, Step
+from minik8s.apiserver.admission.chain import Attributes, Step
 from minik8s.apiserver.app import App
 from minik8s.apiserver.audit import auditor
 from minik8s.apiserver.audit.event import Backend
 from minik8s.apiserver.audit.policy import Policy
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization import Authorizer, impersonation
 from minik8s.apiserver.authorization.action import forbidden
 from minik8s.apiserver.context import Context
@@ -16,7 +17,6 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.routes import groups
 from minik8s.apiserver.tracing.admission import traced_steps
-from minik8s.apiserver.user import User
 
 T = TypeVar("T")
 

@@ -27,4 +27,4 @@ def describe_scoring(
         for plugin in plugins:
             if (score := plugin.score(pod, cluster, () if plugin.local else feasible)) is not None:
                 scores.add(plugin, [score(node) for node in feasible])
-    tracing._describe_scores(span, feasible, scores, chosen)
+    tracing.describe_scores(span, feasible, scores, chosen)

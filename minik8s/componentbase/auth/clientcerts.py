@@ -59,7 +59,7 @@ class _Connection(ssl.SSLObject):
         if self.is_judged_by_openssl:
             self.openssl_path = paths.chain_of(self, verified=True)
 
-    def getpeercert(self, binary_form: bool = False) -> None:  # type: ignore[override]
+    def getpeercert(self, binary_form: bool = False) -> None:
         """Return nothing, so that no caller takes the certificate for a verified one."""
 
 

@@ -34,7 +34,7 @@ _USER = {
         "provideClusterInfo": bool,
     },
 }
-_SHAPE = {
+SHAPE = {
     **_strings("apiVersion kind current-context"),
     "clusters": [{"name": str, "cluster": _CLUSTER}],
     "contexts": [{"name": str, "context": _strings("cluster user namespace")}],
@@ -89,7 +89,7 @@ def problem(document: Any) -> tuple[tuple[str | int, ...], str] | None:
     """Validate a parsed kubeconfig as kubectl would. Return None if it is valid, or else ``(field path, message)`` for
     the first error.
     """
-    if type_error := mismatch(document, _SHAPE):
+    if type_error := mismatch(document, SHAPE):
         return type_error.path, str(type_error)
     for field, expected in (("kind", "Config"), ("apiVersion", "v1")):
         if (document.get(field) or expected) != expected:

@@ -12,7 +12,7 @@ import yaml
 
 from minik8s.apimachinery import meta
 from minik8s.cli.federation._access import grant
-from minik8s.cli.federation._local import purge_warning
+from minik8s.cli.federation.local import purge_warning
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubeclient.federation import HUB_LABEL, JOB_MANAGER, NAMESPACE, TEMPLATE_UID
 from tests import waiting

@@ -3,8 +3,8 @@
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apiserver.admission.alwayspullimages import AlwaysPullImages
-from minik8s.apiserver.admission_chain import Attributes
-from minik8s.apiserver.user import User
+from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.authentication.user import User
 
 
 async def admitted(images: list[str], before: list[str] | None = None) -> list[str]:

@@ -5,10 +5,10 @@ from typing import Any, cast
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.admission.certificates import ClusterTrustBundleAttest, PodCertificateSigning
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
-from minik8s.apiserver.user import User
 
 
 class FakeAuthorizer:

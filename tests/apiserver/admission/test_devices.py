@@ -7,12 +7,12 @@ import pytest
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.devices import AdminAccess, ClaimStatus
 from minik8s.apiserver.admission.lister import Lister
-from minik8s.apiserver.admission_chain import Attributes, Plugin
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
-from minik8s.apiserver.user import User
 
 DEVICE = {"driver": "a.example", "pool": "p", "device": "d"}
 HERE = {"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}]}

@@ -4,9 +4,9 @@ from typing import Any
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.externalips import DenyServiceExternalIPs
-from minik8s.apiserver.admission_chain import Attributes
-from minik8s.apiserver.user import User
+from minik8s.apiserver.authentication.user import User
 
 
 def service(*addresses: str) -> dict[str, Any]:

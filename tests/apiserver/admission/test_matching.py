@@ -9,9 +9,9 @@ import pytest
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import RESOURCES, Resource, lookup
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.matching import Criteria, is_exempt, namespace_of, of_resources, of_webhook
-from minik8s.apiserver.admission_chain import Attributes
-from minik8s.apiserver.user import User
+from minik8s.apiserver.authentication.user import User
 
 _USER = User("somebody")
 _NAMESPACES: dict[str, dict[str, str]] = {"shop": {"team": "blue"}, "bare": {}}

@@ -8,9 +8,9 @@ import pytest
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource, lookup
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.noderestriction import NodeRestriction, check_token
-from minik8s.apiserver.admission_chain import Attributes
-from minik8s.apiserver.user import User
+from minik8s.apiserver.authentication.user import User
 
 KUBELET = User("system:node:n1", ("system:nodes",))
 OWNER = {"apiVersion": "v1", "kind": "Node", "name": "n1", "uid": "u1", "controller": True}

@@ -5,8 +5,8 @@ import pytest
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.admission._ownerreferences import OwnerReferencesPermissionEnforcement
-from minik8s.apiserver.admission_chain import Attributes
-from minik8s.apiserver.user import User
+from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.authentication.user import User
 from tests.apiserver.admission.test_certificates import FakeAuthorizer
 
 OWNER = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1"}

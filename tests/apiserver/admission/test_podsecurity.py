@@ -7,9 +7,9 @@ import pytest
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.podsecurity import PodSecurity
-from minik8s.apiserver.admission_chain import Attributes
-from minik8s.apiserver.user import User
+from minik8s.apiserver.authentication.user import User
 
 
 async def test_pod_security_is_enforced_in_a_namespace_not_yet_cached() -> None:

@@ -7,12 +7,12 @@ import pytest
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resourcequota import PodEvaluator
 from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.resourcequota import ResourceQuota, check_request
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.registry import STRATEGIES
-from minik8s.apiserver.user import User
 from tests.holding import grown, held
 
 QUOTAS, CONFIG_MAPS = lookup("", "v1", "resourcequotas"), lookup("", "v1", "configmaps")

@@ -9,9 +9,9 @@ import pytest
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
+from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.serviceaccounts import MOUNT_PATH, ServiceAccounts
-from minik8s.apiserver.admission_chain import Attributes
-from minik8s.apiserver.user import User
+from minik8s.apiserver.authentication.user import User
 
 ACCOUNT = {
     "metadata": {"name": "strict", "annotations": {"kubernetes.io/enforce-mountable-secrets": "true"}},

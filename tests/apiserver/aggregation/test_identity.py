@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.apiserver.aggregation.identity import headers_of, is_identity
-from minik8s.apiserver.user import User
+from minik8s.apiserver.authentication.user import User
 from minik8s.componentbase.net.httpstream import HttpError
 
 

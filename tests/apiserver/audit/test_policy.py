@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from minik8s.apiserver.audit.policy import Policy, check, read
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
-from minik8s.apiserver.user import User
 
 ANN = User("ann", ["dev", "system:authenticated"])
 POD = Action("get", resource="pods", namespace="team", name="web")

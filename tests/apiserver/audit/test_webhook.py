@@ -7,7 +7,7 @@ import orjson
 import pytest
 
 from minik8s.apiserver.audit.webhook import BatchingWebhookBackend
-from minik8s.apiserver.genericwebhook import GenericWebhook
+from minik8s.apiserver.webhooks.generic import GenericWebhook
 
 
 class Slow(GenericWebhook):

@@ -3,8 +3,8 @@
 import pytest
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver.authentication.user import ANONYMOUS, User
 from minik8s.apiserver.authorization import Action
-from minik8s.apiserver.user import ANONYMOUS, User
 from tests.apiserver.authorization.cached import cached_authorizer, request
 from tests.apiserver.authorization.test_rbac import JANE, READ_PODS, binding, get, role
 

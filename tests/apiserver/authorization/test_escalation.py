@@ -4,9 +4,9 @@ import pytest
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.escalation import Escalation
-from minik8s.apiserver.user import User
 from tests.apiserver.authorization.cached import cached_authorizer
 from tests.apiserver.authorization.test_rbac import GROUP, JANE, READ_PODS, binding, role
 

@@ -3,8 +3,8 @@
 import pytest
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization import Action, impersonation
-from minik8s.apiserver.user import User
 from tests.apiserver.authorization.cached import request
 
 ROBOT = "system:serviceaccount:a:robot"

@@ -3,10 +3,10 @@
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.defaults import node_rules
 from minik8s.apiserver.authorization.node import NodeAuthorizer, PodGraph, references
-from minik8s.apiserver.user import User
 
 KUBELET = User("system:node:n1", ("system:nodes",))
 OBJECTS: dict[tuple[str, str], Object] = {

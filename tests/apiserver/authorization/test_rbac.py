@@ -1,9 +1,9 @@
 """RBAC decisions, and their invalidation when roles and bindings change."""
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rbac import Rbac
-from minik8s.apiserver.user import User
 
 GROUP = "rbac.authorization.k8s.io"
 

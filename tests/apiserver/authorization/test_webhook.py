@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization import Action, Authorizer, webhook
-from minik8s.apiserver.user import User
 
 JANE = User("jane")
 

@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization import Action, webhook
-from minik8s.apiserver.genericwebhook import WebhookError
-from minik8s.apiserver.user import User
+from minik8s.apiserver.webhooks.generic import WebhookError
 
 JANE = User("jane", ("dev",))
 GET_PODS = Action("get", resource="pods")

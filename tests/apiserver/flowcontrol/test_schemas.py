@@ -3,10 +3,10 @@
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.flowcontrol import defaults
 from minik8s.apiserver.flowcontrol.schemas import FlowSchema, in_order
 from minik8s.apiserver.request import RequestInfo
-from minik8s.apiserver.user import User
 
 EVERYBODY = "system:authenticated"
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/n"

@@ -10,8 +10,8 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from minik8s.apimachinery.protowire import wire
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema import decode, schema_for
-from minik8s.apiserver._gojson import KINDS_WITH_RAW_FIELDS
-from minik8s.apiserver.negotiation import PROTOBUF_TYPE, negotiate
+from minik8s.apiserver.encoding.gojson import KINDS_WITH_RAW_FIELDS
+from minik8s.apiserver.encoding.negotiation import PROTOBUF_TYPE, negotiate
 from minik8s.apiserver.protobuf.decode import MAGIC, MalformedBody, _messages, decode_body, fields_of, message_name
 from minik8s.apiserver.protobuf.encode import encode_body, envelope
 from minik8s.apiserver.storage import Codec

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.apiserver.cacher import _encodings
-from minik8s.apiserver.handlers import _protobuf
-from minik8s.apiserver.negotiation import Form
+from minik8s.apiserver.cacher import encodings
+from minik8s.apiserver.encoding.negotiation import Form
+from minik8s.apiserver.handlers import protobufform
 from minik8s.apiserver.protobuf import decode_body
 from tests.apiserver.cacher.filled import PODS, Pods
 from tests.apiserver.protobuf.client import decode_event
@@ -19,19 +19,19 @@ from tests.steady import steady
 def encoded(monkeypatch):
     """Return the names of the objects that are encoded, in order."""
     names = []
-    encode_item = _protobuf.encode_item
+    encode_item = protobufform.encode_item
 
     def counting(message, obj):
         names.append(obj["metadata"].get("name"))
         return encode_item(message, obj)
 
-    monkeypatch.setattr(_protobuf, "encode_item", counting)
+    monkeypatch.setattr(protobufform, "encode_item", counting)
     return names
 
 
 def form_of(pods):
     endpoint = SimpleNamespace(resource=PODS, cache=pods, codec=pods.codec, to_served=lambda obj: obj)
-    return _protobuf.ProtobufForm(endpoint, Form(protobuf=True))
+    return protobufform.ProtobufForm(endpoint, Form(protobuf=True))
 
 
 def kept(pods):
@@ -82,7 +82,7 @@ async def test_change_and_deletion_release_the_old_encoding():
 
 @steady
 async def test_encodings_that_nobody_asks_for_are_released(encoded, monkeypatch):
-    monkeypatch.setattr(_encodings, "PERIOD_SECONDS", 0.05)
+    monkeypatch.setattr(encodings, "PERIOD_SECONDS", 0.05)
     pods = Pods(3)
     bodies = [entry.body for entry in pods.entries()]
     await form_of(pods).list(bodies, {})

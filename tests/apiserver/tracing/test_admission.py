@@ -3,9 +3,9 @@
 import pytest
 
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission_chain import Attributes, Chain, Plugin
+from minik8s.apiserver.admission.chain import Attributes, Chain, Plugin
+from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.tracing.admission import traced_steps
-from minik8s.apiserver.user import User
 from minik8s.componentbase.tracing.spans import Span, new_trace_id
 
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.cluster.operations import _datadirs
+from minik8s.cluster.operations import datadirs
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -19,12 +19,12 @@ def stopped_cluster(parent: Path, members: int = 1) -> Home:
     spec.save(home)
     inventory.record_location(home)
     (home.pki / "ca.key").write_text("a key")
-    _datadirs.rebuild(home, spec, None, {KEY: VALUE}, rewinds=False)
+    datadirs.rebuild(home, spec, None, {KEY: VALUE}, rewinds=False)
     return home
 
 
 def stored(home: Home, member: str = "etcd-0") -> dict[str, bytes]:
-    return _datadirs.read(home, home.etcd(member)).values
+    return datadirs.read(home, home.etcd(member)).values
 
 
 def flip_a_bit(path: Path, marker: bytes = b'"a-marked-value') -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _archive, _datadirs, backup
+from minik8s.cluster.operations import _archive, backup, datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -111,7 +111,7 @@ def test_save_refuses_a_missing_volume_and_names_what_it_leaves_out(tmp_path: Pa
         "share": {"metadata": {}, "spec": {"nfs": {}}},
     }
     values = {f"/registry/persistentvolumes/{name}": json.dumps(value).encode() for name, value in volumes.items()}
-    _datadirs.rebuild(home, spec, None, values, rewinds=False)
+    datadirs.rebuild(home, spec, None, values, rewinds=False)
     (home.path / ".backup.killed").mkdir()
     (home.path / ".backup.killed/partial").symlink_to(tmp_path / ".earlier.tgz.1")
     (tmp_path / ".earlier.tgz.1").touch()

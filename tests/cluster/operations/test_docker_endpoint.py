@@ -2,8 +2,8 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
-from minik8s.cluster.operations._desiredspec import desired_spec
-from minik8s.cluster.planning._options import UpOptions
+from minik8s.cluster.operations.desiredspec import desired_spec
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.state.spec import Spec
 
 

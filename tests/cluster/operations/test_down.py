@@ -44,7 +44,7 @@ def test_a_process_that_outlives_sigkill_is_named_and_the_data_stays(home: Home,
     with monkeypatch.context() as patch:
         patch.setattr(os, "kill", lambda pid, number: None)
         patch.setattr(pidfile, "KILL_TIMEOUT", 0.01)
-        patch.setattr("minik8s.cluster.providers._teardown._TERM_TIMEOUT", 0.01)
+        patch.setattr("minik8s.cluster.providers.teardown._TERM_TIMEOUT", 0.01)
         patch.setattr(control, "ask", lambda *_, **__: iter([{}]))
         patch.setattr(repair, "examine", lambda home, spec: repair.Report(spec.members))
         with pytest.raises(ClusterError, match=r"\(pid \d+\) still runs .* after SIGKILL.*Repeat this command"):
@@ -61,7 +61,7 @@ def test_down_does_not_return_before_a_supervisor_that_has_deleted_its_pid_file(
         yield {"done": True}
 
     monkeypatch.setattr(control, "ask", stop)
-    monkeypatch.setattr("minik8s.cluster.providers._teardown._TERM_TIMEOUT", 0.01)
+    monkeypatch.setattr("minik8s.cluster.providers.teardown._TERM_TIMEOUT", 0.01)
     take_down(home, QUIET, purge=False)
     assert not supervisor.alive
 

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from minik8s.cluster.operations import _kindlayout
-from minik8s.cluster.planning import _kubeadm as layout
+from minik8s.cluster.operations import kindlayout
 from minik8s.cluster.planning import addonpods
+from minik8s.cluster.planning import kubeadm as layout
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._kubeadm import addons, staticpods
@@ -21,15 +21,15 @@ UPSTREAM = {"upstream": {"apiserver": "/bin/a", "scheduler": "/bin/s", "controll
 @pytest.fixture
 def home(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setattr(_kindlayout.network, "has_iptables", lambda: True)
-    monkeypatch.setattr(_kindlayout, "_needs_loopback", lambda: False)
-    monkeypatch.setattr(_kindlayout.overlays, "obstacle", lambda _: "")
+    monkeypatch.setattr(kindlayout.network, "has_iptables", lambda: True)
+    monkeypatch.setattr(kindlayout, "_needs_loopback", lambda: False)
+    monkeypatch.setattr(kindlayout.overlays, "obstacle", lambda _: "")
     return Home("kind", tmp_path)
 
 
 def chosen(home, settings=(), **fields):
     spec = Spec("kind", settings=dict(settings), **fields)
-    spec = _kindlayout.choose(spec, home, Progress(), may_use_layout=True)
+    spec = kindlayout.choose(spec, home, Progress(), may_use_layout=True)
     return replace(spec, ports=spec.preferred_ports())
 
 

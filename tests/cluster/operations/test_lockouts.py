@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from minik8s.cli.dashboard.calls import Calls
-from minik8s.cli.local import _stopped
+from minik8s.cli.local import componentstates
 from minik8s.cluster.operations import lockouts
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import Client, Config
@@ -77,9 +77,9 @@ async def test_the_dashboard_names_a_secret_whose_key_is_not_configured(store, p
     file.write_text(yaml.safe_dump({"kind": "EncryptionConfiguration", "resources": [entry]}))
     encrypting = ApiServer(tmp_path / "encrypting", store, pki, f"--encryption-provider-config={file}")
     plain = ApiServer(tmp_path / "plain", store, pki)
-    monkeypatch.setattr(_stopped, "components", lambda config: {"apiserver-0": "running"})
-    monkeypatch.setattr(_stopped, "home_of", Mock())
-    monkeypatch.setattr(_stopped, "provider_of", lambda home: provider_of(plain))
+    monkeypatch.setattr(componentstates, "components", lambda config: {"apiserver-0": "running"})
+    monkeypatch.setattr(componentstates, "home_of", Mock())
+    monkeypatch.setattr(componentstates, "provider_of", lambda home: provider_of(plain))
     try:
         await asyncio.to_thread(encrypting.start)
         async with Client(Config.load(str(encrypting.kubeconfig))) as client:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _datadirs, backup, repair, snapshots, status
+from minik8s.cluster.operations import backup, datadirs, repair, snapshots, status
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -157,6 +157,6 @@ def test_status_names_the_full_disk_that_keeps_it_from_examining_a_member(tmp_pa
 def test_an_object_whose_encryption_key_is_lost_can_be_deleted(tmp_path: Path) -> None:
     home = stopped_cluster(tmp_path)
     secret = "/registry/secrets/default/lost"
-    _datadirs.rebuild(home, Spec.load(home), None, {KEY: VALUE, secret: b"k8s:enc:aesgcm:v1:old:x"}, rewinds=False)
+    datadirs.rebuild(home, Spec.load(home), None, {KEY: VALUE, secret: b"k8s:enc:aesgcm:v1:old:x"}, rewinds=False)
     repair.delete(home, [secret], QUIET)
     assert stored(home) == {KEY: VALUE}

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _startwatch, up
+from minik8s.cluster.operations import startwatch, up
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_a_failed_resume_keeps_running_if_its_store_answers(monkeypatch, error, 
     roll_back = Mock()
     monkeypatch.setattr(up, "_roll_back", roll_back)
     monkeypatch.setattr(up.failure, "disk_hint", lambda home: "")
-    monkeypatch.setattr(_startwatch, "store_answers", lambda provider: store_answers)
+    monkeypatch.setattr(startwatch, "store_answers", lambda provider: store_answers)
     provider = Mock(is_running=bool, repair_advice=str)
     with pytest.raises(error), up._roll_back_on_failure(provider, Mock(launched=True)):
         raise error("failed")

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import lockouts
-from minik8s.cluster.operations._startwatch import StartWatch, Stuck
+from minik8s.cluster.operations.startwatch import StartWatch, Stuck
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN, RUNNING, Row
 

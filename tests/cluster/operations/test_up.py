@@ -11,7 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ipv6, network, ports, rootless
 from minik8s.cluster.machines import tokens
 from minik8s.cluster.operations import launcher
-from minik8s.cluster.operations._desiredspec import desired_spec
+from minik8s.cluster.operations.desiredspec import desired_spec
 from minik8s.cluster.operations.up import UpOptions, up
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._allocation import allocate_network

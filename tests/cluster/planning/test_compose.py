@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from minik8s.checkout import ROOT
-from minik8s.cluster.planning import _compose
+from minik8s.cluster.planning import compose
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -40,7 +40,7 @@ def planned_processes():
 
 
 def planned_name(service):
-    return re.sub(r"(scheduler|controllers)-\d", r"\1", _compose.component_of(service))
+    return re.sub(r"(scheduler|controllers)-\d", r"\1", compose.component_of(service))
 
 
 def flags(command):
@@ -65,11 +65,11 @@ def test_a_service_has_the_plans_flags(service):
 def test_the_smallest_size_leaves_out_what_small_yml_does():
     small = yaml.safe_load((ROOT / "small.yml").read_text())["services"]
     control_plane = {name: small[name] for name in small.keys() - {"pki", "admin", "node-2", "node-2-proxy"}}
-    assert _compose.control_plane(Spec("small"))["services"] == control_plane
+    assert compose.control_plane(Spec("small"))["services"] == control_plane
 
 
 def test_an_edited_override_file_is_the_users():
-    text = _compose.nodes(["node-1", "node-3"])
-    assert _compose.is_generated(text)
-    assert not _compose.is_generated(f"{text}  mine:\n")
-    assert not _compose.is_generated("services: {}\n")
+    text = compose.nodes(["node-1", "node-3"])
+    assert compose.is_generated(text)
+    assert not compose.is_generated(f"{text}  mine:\n")
+    assert not compose.is_generated("services: {}\n")

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _datadirs, _relocation, down
+from minik8s.cluster.operations import datadirs, down, relocation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
@@ -81,7 +81,7 @@ def test_a_copy_gets_its_own_data_in_place_of_a_link(home: Home, tmp_path: Path,
     if original == "moved away":
         home = Home.at(home.path.rename(tmp_path / "moved"))
     for cluster in (copy, home):
-        _relocation.claim(cluster, Spec.load(cluster), QUIET)
+        relocation.claim(cluster, Spec.load(cluster), QUIET)
     (copy.path / VOLUMES / "pvc-1/notes").unlink()
     assert (home.path / VOLUMES).is_symlink()
     assert Inventory(home).remove() == [f"{tmp_path}/disk, to which {VOLUMES} linked, is kept"]
@@ -91,7 +91,7 @@ def test_a_copy_gets_its_own_data_in_place_of_a_link(home: Home, tmp_path: Path,
 def test_a_rebuild_of_the_store_leaves_the_users_file_in_place(tmp_path: Path) -> None:
     home = stopped_cluster(tmp_path)
     write(home.path, "etcd/notes")
-    aside = _datadirs.rebuild(home, Spec.load(home), home.etcd("etcd-0"), {KEY: b"new"}, rewinds=False)
+    aside = datadirs.rebuild(home, Spec.load(home), home.etcd("etcd-0"), {KEY: b"new"}, rewinds=False)
     assert stored(home) == {KEY: b"new"}
     assert (home.path / "etcd/notes").exists()
     assert inventory.has_store_data(aside / "etcd-0")

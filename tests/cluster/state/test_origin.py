@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _relocation
+from minik8s.cluster.operations import relocation
 from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory, origin, pidfile
@@ -76,7 +76,7 @@ def test_a_claimed_copy_has_no_records_of_the_originals_containers_or_machines(r
     (running.node("node-1") / "native" / "sandboxes").mkdir(parents=True)
     (running.path / "federation").touch()
     copy = copy_of(running, machines=True, store="127.0.0.1")
-    _relocation.claim(copy, Spec.load(copy), QUIET)
+    relocation.claim(copy, Spec.load(copy), QUIET)
     assert (origin.former(copy.path), copy.processes_recorded(), os.listdir(copy.node("node-1"))) == ("", [], [])
     assert (Spec.load(copy).name, Spec.load(copy).settings) == ("second", {})
     assert not (copy.path / "federation").exists()
@@ -86,7 +86,7 @@ def test_a_claimed_copy_has_no_records_of_the_originals_containers_or_machines(r
 def test_a_copy_of_a_joined_machine_is_refused(running: Home) -> None:
     copy = copy_of(running, joined={})
     with pytest.raises(ClusterError, match="both would be using the same node"):
-        _relocation.claim(copy, Spec.load(copy), QUIET)
+        relocation.claim(copy, Spec.load(copy), QUIET)
     assert origin.original(copy.path) == str(running.path)
 
 

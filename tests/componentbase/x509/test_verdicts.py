@@ -14,9 +14,9 @@ import pytest
 from minik8s.apiserver.authentication import x509
 from minik8s.apiserver.authentication.oidc import OpenIdTokens
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
-from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
-from minik8s.apiserver.identityoptions import IdentityOptions
+from minik8s.apiserver.options.identity import IdentityOptions
 from minik8s.apiserver.webhooks.client import CallFailed, trust
+from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
 from minik8s.componentbase.auth import peercerts
 from minik8s.componentbase.x509.certificate import CertificateError, pem_blocks
 from minik8s.componentbase.x509.verify import Pool, verify_server

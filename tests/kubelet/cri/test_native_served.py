@@ -15,7 +15,7 @@ from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.remote import streaming
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.server import _cri
+from minik8s.kubelet.server import criserver
 from tests.kubelet.cri.conftest import IMAGE
 
 pytestmark = pytest.mark.root
@@ -27,7 +27,7 @@ SANDBOX = {"metadata": {"name": "web", "namespace": "shop", "uid": "1"}, "labels
 async def cri(native):
     await asyncio.to_thread(subprocess.run, ["ip", "link", "set", "lo", "up"], check=True)
     path = Path(native.root_dir, "cri.sock")
-    serving = asyncio.create_task(_cri.serve(path, native.runtime, native.images))
+    serving = asyncio.create_task(criserver.serve(path, native.runtime, native.images))
     await asyncio.sleep(0)
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     with socket_path(path) as short:
@@ -44,7 +44,7 @@ async def cri(native):
 def test_a_kubelet_imports_no_grpc_until_a_client_connects():
     script = "import sys, minik8s.kubelet.component; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    assert "minik8s.kubelet.server._cri" in modules
+    assert "minik8s.kubelet.server.criserver" in modules
     assert [name for name in modules if "grpc" in name or "protobuf" in name] == []
 
 

@@ -8,8 +8,8 @@ from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerUser
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
-from minik8s.kubelet.status._termination import is_initialized
 from minik8s.kubelet.status.podstatus import Inputs, generate
+from minik8s.kubelet.status.termination import is_initialized
 from tests.kubelet.making import container, observed, pod, run, sandbox
 
 PROBE = {"exec": {"command": ["true"]}}

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from minik8s.kubelet.cri.api import Mount
-from minik8s.kubelet.volumes._nodefiles import NodeFiles
 from minik8s.kubelet.volumes.hostpath import NodeMount
 from minik8s.kubelet.volumes.manager import VolumeFailure
+from minik8s.kubelet.volumes.nodefiles import NodeFiles
 from tests.kubelet.making import container, pod
 from tests.kubelet.volumes.test_manager import Harness
 

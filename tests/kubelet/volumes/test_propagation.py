@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.kubelet.cri.api import Mount
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.volumes import _propagation
+from minik8s.kubelet.volumes import propagation
 from tests.kubelet.conftest import Node
 from tests.kubelet.making import container
 
@@ -29,25 +29,25 @@ MOUNTINFO = """\
     ],
 )
 def test_propagation_is_limited_by_the_sources_mount(source: str, wanted: str, possible: str) -> None:
-    assert _propagation.possible(Mount("/x", source, propagation=wanted), MOUNTINFO).propagation == possible
+    assert propagation.possible(Mount("/x", source, propagation=wanted), MOUNTINFO).propagation == possible
 
 
 def test_mounts_of_a_storage_driver_are_never_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_propagation, "has_root", lambda: True)
+    monkeypatch.setattr(propagation, "has_root", lambda: True)
     mount = Mount("/var/lib/kubelet/pods", str(tmp_path / "pods"), propagation="BIDIRECTIONAL")
-    assert _propagation.limit(Layout(str(tmp_path)), mount) == mount
+    assert propagation.limit(Layout(str(tmp_path)), mount) == mount
 
 
 def test_source_behind_a_link_is_passed_by_its_real_path(tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to("/both")
-    mount = _propagation.possible(Mount("/x", f"{tmp_path}/link/netns", propagation="BIDIRECTIONAL"), MOUNTINFO)
+    mount = propagation.possible(Mount("/x", f"{tmp_path}/link/netns", propagation="BIDIRECTIONAL"), MOUNTINFO)
     assert (mount.host_path, mount.propagation) == ("/both/netns", "BIDIRECTIONAL")
 
 
 async def test_pod_starts_and_an_event_says_that_propagation_is_limited(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_propagation, "limit", lambda layout, mount: _propagation.possible(mount, MOUNTINFO))
+    monkeypatch.setattr(propagation, "limit", lambda layout, mount: propagation.possible(mount, MOUNTINFO))
     await node.start("--container-runtime-endpoint=unix:///unused/containerd.sock")  # the runtime stays the fake
     mounts = [{"name": "sys", "mountPath": "/host/sys", "mountPropagation": "HostToContainer"}]
     await node.create("agent", container(volumeMounts=mounts), volumes=[{"name": "sys", "hostPath": {"path": "/sys"}}])

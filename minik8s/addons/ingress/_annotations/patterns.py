@@ -5,7 +5,7 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import quote
 
-from minik8s.addons.ingress.gatewayapi.matching import _MAX_PROGRAM_SIZE, Request, Unsupported
+from minik8s.addons.ingress.gatewayapi.matching import MAX_PROGRAM_SIZE, Request, Unsupported
 from minik8s.addons.ingress.routes import clean_path
 from minik8s.componentbase import optional
 
@@ -34,7 +34,7 @@ def compile_path(text: str) -> Any:
         raise Unsupported(
             f"the path {text[:100]!r} is not a pattern of RE2, which has no lookaround or backreferences: {detail}"
         ) from None
-    if pattern.programsize > _MAX_PROGRAM_SIZE:
+    if pattern.programsize > MAX_PROGRAM_SIZE:
         raise Unsupported(f"the path {text[:100]!r} is too complex a pattern; use smaller repeat counts")
     return pattern
 

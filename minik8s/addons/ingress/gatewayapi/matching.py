@@ -16,7 +16,7 @@ from minik8s.componentbase import optional
 #: The maximum length of a DNS name.
 _MAX_HOST_LENGTH = 253
 #: Matching takes time in proportion to the text's length and to this, RE2's measure of a pattern.
-_MAX_PROGRAM_SIZE = 2500
+MAX_PROGRAM_SIZE = 2500
 Test = Callable[[bytes], Any]
 
 
@@ -138,7 +138,7 @@ def _pattern(text: str) -> Test:
         pattern = re2.compile(text.encode(), options)
     except re2.error as error:
         raise Unsupported(f"the regular expression {text!r}: {error}") from None
-    if pattern.programsize > _MAX_PROGRAM_SIZE:
+    if pattern.programsize > MAX_PROGRAM_SIZE:
         raise Unsupported(f"the regular expression {text[:100]!r} is too complex; use smaller repeat counts")
     test: Test = pattern.fullmatch
     return test

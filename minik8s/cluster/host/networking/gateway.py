@@ -15,9 +15,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from minik8s.cluster.planning.addons import (
-    _GATEWAY_POOL,
-    _LOAD_BALANCER_POOL,
     GATEWAY,
+    GATEWAY_POOL,
+    LOAD_BALANCER_POOL,
     NETNS,
     pool,
     pool6,
@@ -62,7 +62,7 @@ def address(spec: Spec) -> str:
 def networks(spec: Spec) -> list[str]:
     """Return the networks that move with the gateway: its own address, and the pools of load balancers and Gateways."""
     bridged = replace(spec, bridged=True)
-    return [f"{address(spec)}/32", pool(bridged, _LOAD_BALANCER_POOL), pool(bridged, _GATEWAY_POOL)]
+    return [f"{address(spec)}/32", pool(bridged, LOAD_BALANCER_POOL), pool(bridged, GATEWAY_POOL)]
 
 
 def destinations(spec: Spec) -> list[str]:
@@ -135,11 +135,11 @@ def _ensure(spec: Spec) -> None:
     sysctls = dict(_ROUTER)
     balancers = []
     if not spec.rootless:  # otherwise the addresses of LoadBalancer Services are on the machine's loopback interface
-        balancers.append(ip_network(pool(spec, _LOAD_BALANCER_POOL)))
+        balancers.append(ip_network(pool(spec, LOAD_BALANCER_POOL)))
         if spec.dual:
             balancers.append(ip_network(pool6(spec)))
             sysctls |= _ROUTER6
-    gateways = ip_network(pool(spec, _GATEWAY_POOL))
+    gateways = ip_network(pool(spec, GATEWAY_POOL))
 
     with network.configuring(spec.namespace(GATEWAY)) as netlink:
         for key, value in sysctls.items():

@@ -19,7 +19,7 @@ from typing import Any
 
 from minik8s.apimachinery import addresses, podnetworks
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import _filesystem as filesystem
+from minik8s.cluster.host import filesystem
 from minik8s.cluster.host.networking import edge, firewall, ipv6, packetfilter
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec

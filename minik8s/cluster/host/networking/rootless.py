@@ -30,7 +30,7 @@ from typing import TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import remedies
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.planning.fullplan import _HOST_PATH, EGRESS_PORT
+from minik8s.cluster.planning.fullplan import EGRESS_PORT, HOST_PATH
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
@@ -125,7 +125,7 @@ def choose_port(spec: Spec, endpoint: str, preferred: int) -> None:
 
 
 def enter_host() -> None:
-    netns.enter(_HOST_PATH)
+    netns.enter(HOST_PATH)
 
 
 def _run_in_fork(work: Callable[[], T]) -> T:
@@ -351,7 +351,7 @@ def _create_host_network() -> None:
     Outgoing TCP and DNS are redirected to a relay (``proxy/published``). Other traffic has no route.
     """
     try:
-        netns.enter_new(Path(_HOST_PATH))
+        netns.enter_new(Path(HOST_PATH))
         with Rtnetlink() as netlink:
             loopback = network.index_of(netlink, "lo")
             netlink.set_up(loopback)

@@ -9,8 +9,8 @@ from pydantic import ValidationError
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import listen
-from minik8s.cluster.planning._upstream import selection
 from minik8s.cluster.planning.config.schema import Cluster, Node
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.spec import Settings
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
@@ -34,7 +34,7 @@ _RESERVED_FLAGS = re.compile(
 def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
     """Convert a configuration to ``Spec.settings``. Relative paths are resolved against ``folder``."""
     nodes = [Node()] if config.nodes is None else config.nodes
-    names = list(_names(nodes, cluster))
+    names = list(node_names(nodes, cluster))
     if duplicates := sorted({name for name in names if names.count(name) > 1}):
         raise ClusterError(f"duplicate node name {duplicates[0]}")
 
@@ -124,7 +124,7 @@ def _upstream(config: Cluster, nodes: dict[str, Node], folder: Path) -> dict[str
     return selection.merged({}, {name: selection.locate(path, folder) for name, path in paths.items()})
 
 
-def _names(nodes: list[Node], cluster: str) -> Iterator[str]:
+def node_names(nodes: list[Node], cluster: str) -> Iterator[str]:
     """Yield the node names. Unnamed nodes with a role follow kind: ``demo-control-plane``, ``demo-worker``,
     ``demo-worker2``.
     """

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning._upstream.selection import BINARIES, locate
+from minik8s.cluster.planning.upstream.selection import BINARIES, locate
 
 _COMPONENTS = {binary: component for component, binary in BINARIES.items()} | {"controller-manager": "controllers"}
 

@@ -5,8 +5,8 @@ rest. Of other clusters, only those with the setting ``addon-pods`` use this pac
 Read in this order:
 
 - :mod:`.provider`: finds, probes and replaces the components in pods
-- :mod:`planning._kubeadm`: the supervisor's processes, and the flags of the components in pods
-- :mod:`host._filesystem`: a node's mount namespace; :mod:`.programs`: how our programs get into it
+- :mod:`planning.kubeadm`: the supervisor's processes, and the flags of the components in pods
+- :mod:`host.filesystem`: a node's mount namespace; :mod:`.programs`: how our programs get into it
 - :mod:`.nodefiles`: what kubeadm would write on a node, including the :mod:`.staticpods` and the :mod:`.initscript`
 - :mod:`.addons`: the proxy's DaemonSet, and the Deployments of DNS and the volume provisioner
 - :mod:`.provisioning` and :mod:`.checks`: the steps that ``up`` takes, and what it refuses

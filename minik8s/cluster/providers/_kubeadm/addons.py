@@ -12,9 +12,9 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
-from minik8s.cluster.planning import _kubeadm as plan
 from minik8s.cluster.planning import addonpods
-from minik8s.cluster.planning._kubeadm import Flags
+from minik8s.cluster.planning import kubeadm as plan
+from minik8s.cluster.planning.kubeadm import Flags
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._kubeadm import programs, staticpods
 from minik8s.cluster.state.home import Home

@@ -2,7 +2,7 @@
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.planning import _kubeadm as plan
+from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.state.spec import Spec
 
 

@@ -3,7 +3,7 @@
 import os
 import sys
 
-from minik8s.cluster.host import _filesystem as filesystem
+from minik8s.cluster.host import filesystem
 from minik8s.cluster.providers._kubeadm import initscript
 from minik8s.cluster.state.spec import MACHINE_VARIABLES
 

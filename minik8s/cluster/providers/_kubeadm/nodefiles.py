@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from minik8s.cluster.planning import _kubeadm as plan
-from minik8s.cluster.planning._kubeadm import Flags
+from minik8s.cluster.planning import kubeadm as plan
+from minik8s.cluster.planning.kubeadm import Flags
 from minik8s.cluster.providers._kubeadm import initscript, staticpods
 from minik8s.cluster.providers._kubeadm.staticpods import PKI
 from minik8s.cluster.state.home import Home

@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import minik8s
-from minik8s.cluster.host import _filesystem as filesystem
-from minik8s.cluster.host._filesystem import Bind
-from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.host import filesystem
+from minik8s.cluster.host.filesystem import Bind
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.spec import Spec
 
 DIRECTORY = "/opt/minik8s"

@@ -16,11 +16,11 @@ from urllib.parse import urlsplit
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import _filesystem as filesystem
-from minik8s.cluster.planning._kubeadm import control_plane
-from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.host import filesystem
 from minik8s.cluster.planning.fullplan import NETNS
+from minik8s.cluster.planning.kubeadm import control_plane
 from minik8s.cluster.planning.parts import STANDARD_READYZ
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _logfile, _nsenter, _probe, _processtable, _rollout
 from minik8s.cluster.providers._kubeadm import checks, programs, staticpods

@@ -13,10 +13,10 @@ from pathlib import Path
 import orjson
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import _filesystem as filesystem
-from minik8s.cluster.host._filesystem import Bind
-from minik8s.cluster.planning import _kubeadm as plan
-from minik8s.cluster.planning._kubeadm import Flags
+from minik8s.cluster.host import filesystem
+from minik8s.cluster.host.filesystem import Bind
+from minik8s.cluster.planning import kubeadm as plan
+from minik8s.cluster.planning.kubeadm import Flags
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._kubeadm import initscript, nodefiles, programs
 from minik8s.cluster.providers._kubeadm.nodefiles import File

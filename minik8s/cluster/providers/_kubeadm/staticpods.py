@@ -4,9 +4,9 @@ from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning import _kubeadm as plan
-from minik8s.cluster.planning._kubeadm import Flags
-from minik8s.cluster.planning._upstream import selection
+from minik8s.cluster.planning import kubeadm as plan
+from minik8s.cluster.planning.kubeadm import Flags
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.providers._kubeadm import programs
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

@@ -9,7 +9,7 @@ from pathlib import Path
 import minik8s
 from minik8s.checkout import ROOT
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning import _compose as plan
+from minik8s.cluster.planning import compose as plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose._project import OVERRIDE, Project
 from minik8s.cluster.state.spec import Spec

@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from minik8s.cluster.planning._upstream.selection import BINARIES
+from minik8s.cluster.planning.upstream.selection import BINARIES
 from minik8s.cluster.state.home import Home
 from tests.comparisons.clusters import LocalCluster, leave_the_network
 from tests.security import sockets

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning._upstream import checks
+from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 

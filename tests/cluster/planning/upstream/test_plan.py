@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.apiserver import _additions
+from minik8s.apiserver.poststarthooks import additions
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.planning._upstream.selection import BINARIES
 from minik8s.cluster.planning.fullplan import full_plan
+from minik8s.cluster.planning.upstream.selection import BINARIES
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.controllers import options as controller_options
@@ -122,7 +122,7 @@ def test_upstreams_kubeconfig_names_its_certificate_so_that_a_renewal_reaches_it
 
 
 def test_upstreams_api_server_gets_the_objects_that_ours_would_create():
-    names = {f"{obj['kind']}/{obj['metadata']['name']}" for obj in _additions.objects("standard", "10.96.0.10")}
+    names = {f"{obj['kind']}/{obj['metadata']['name']}" for obj in additions.objects("standard", "10.96.0.10")}
     assert names >= {
         "StorageClass/standard",
         "IngressClass/standard",

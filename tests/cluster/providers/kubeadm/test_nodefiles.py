@@ -9,7 +9,7 @@ import yaml
 
 from minik8s.apiserver import options as apiserver
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.planning import _kubeadm as plan
+from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.providers._kubeadm import addons, nodefiles, provisioning
 from minik8s.cluster.state.home import Home

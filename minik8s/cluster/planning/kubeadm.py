@@ -1,0 +1,127 @@
+"""Derives this layout's processes and credentials from those of an ordinary cluster, as pure functions."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from minik8s.cluster.planning import addonpods, overrides
+from minik8s.cluster.planning import plan as ordinary
+from minik8s.cluster.planning.parts import Plan, Process, Request
+from minik8s.cluster.planning.upstream import plan as upstream
+from minik8s.cluster.planning.upstream import selection
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+API_PORT = 6443
+CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
+_IN_PODS = ("etcd", "apiserver", "scheduler", "controllers", "proxy")
+_NAMES_A_FILE = re.compile(r"--(.*-)?(file|config|path|dir)=/.*")
+#: Flags that upstream's components get more than once, and whose values add up.
+_LISTS = ("enable-admission-plugins", "feature-gates", "runtime-config")
+
+#: Flags by name, without the dashes.
+Flags = dict[str, str]
+
+
+def control_plane(spec: Spec) -> str:
+    """Return the node that runs the control plane: the one to which the cluster file gives that role, or the first."""
+    configured = spec.settings.get("nodes", {})
+    with_role = (name for name, node in configured.items() if CONTROL_PLANE_LABEL in node["labels"])
+    return next(with_role, spec.all_node_names[0])
+
+
+def unsupported_features(spec: Spec) -> list[str]:
+    """List the features of ``spec`` that this layout does not have."""
+    settings = spec.settings
+    upstream_on_nodes = selection.nodes_with(spec, "kubelet") + selection.nodes_with(spec, "proxy")
+    features = {
+        "--nodes 0": not spec.node_names,
+        f"--runtime {spec.runtime}": spec.runtime != "native",
+        "more than one control-plane node or API server": spec.apiservers > 1,
+        "hollow nodes": "hollow" in settings,
+        "--upstream for a kubelet or a proxy": bool(upstream_on_nodes),
+        "--listen, apiServerAddress or certSANs": bool(settings.get("hosts")),
+        "networking.ipFamily: dual": spec.dual,
+    }
+    return [feature for feature, is_requested in features.items() if is_requested]
+
+
+def file_flags(spec: Spec) -> Iterator[tuple[str, str]]:
+    """Yield each component that would run in a pod, with each of its flags that names a file of the machine."""
+    for component, arguments in spec.settings.get("flags", {}).items():
+        if component in _IN_PODS:
+            yield from ((component, flag) for flag in arguments if _NAMES_A_FILE.fullmatch(flag))
+
+
+def api_url(spec: Spec) -> str:
+    """Return the API server's URL in the nodes' network."""
+    return f"https://{spec.node_address(control_plane(spec))}:{API_PORT}"
+
+
+def flags(spec: Spec, home: Home) -> dict[str, Flags]:
+    """Return the flags that each process of an ordinary cluster would get, by process name. They name its files."""
+    return {process.name: _by_name(process) for process in ordinary_plan(spec, home).processes}
+
+
+def arguments(values: Flags) -> list[str]:
+    """Format flags as a command line, sorted as kubeadm sorts them."""
+    return [f"--{name}={value}" for name, value in sorted(values.items())]
+
+
+def plan(spec: Spec, home: Home) -> Plan:
+    """Return what the supervisor runs, and the credentials of all components."""
+    base = ordinary_plan(spec, home)
+    processes = {process.name: process for process in base.processes}
+    result = Plan([processes["published"]])
+    for node in spec.node_names:
+        kubelet = processes[f"kubelet-{node}"]
+        result.processes.append(
+            replace(kubelet, module="minik8s.cluster.providers._kubeadm.kubelet", flags=(kubelet.namespace,))
+        )
+        if spec.rootless:  # a pod has its own user namespace there, so it may not change the node's rules
+            proxy = processes[f"proxy-{node}"]
+            result.processes.append(replace(proxy, flags=(*proxy.flags, "--cluster-dns=")))
+
+    node = control_plane(spec)
+    for request in base.certificates:
+        if request.name == "apiserver" or request.authority == "etcd/ca":
+            names = (*request.sans, node, spec.node_address(node)) if request.server else ()
+            result.certificates.append(replace(request, sans=names))
+        else:
+            result.certificates.append(request)
+    health = Request("etcd/healthcheck-client", "kube-etcd-healthcheck-client", client=True, authority="etcd/ca")
+    result.certificates.append(health)
+    result.identities = [replace(identity, embedded=True) for identity in base.identities]  # nodes get copies
+    return result
+
+
+def redirect_clients(cluster_plan: Plan, spec: Spec) -> None:
+    """Point the kubeconfigs of ``cluster_plan`` at the control-plane node, in place."""
+    cluster_plan.identities = [replace(identity, server=api_url(spec)) for identity in cluster_plan.identities]
+
+
+def ordinary_plan(spec: Spec, home: Home) -> Plan:
+    """Plan a cluster with one store member and the standard ports, whose API and store are published."""
+    relay = ["tcp", "127.0.0.1", spec.port("apiserver-0"), control_plane(spec), API_PORT]
+    settings = spec.settings.copy()
+    settings["published"] = [relay, *settings.get("published", [])]
+    if "etcd-0/client" in spec.ports:  # a cluster that an older release started has none
+        settings["published"].append(["tcp", "127.0.0.1", spec.port("etcd-0/client"), control_plane(spec), 2379])
+    inner = replace(spec, etcd=1, settings=settings)
+    inner.ports = inner.preferred_ports() | {"published": spec.port("published")}
+    result = ordinary.plan(inner, home)
+    overrides.apply(result, inner, home)
+    if "upstream" in settings:
+        upstream.apply(result, inner, home)
+    if "addon-pods" in settings:
+        addonpods.apply(result, inner)
+    return result
+
+
+def _by_name(process: Process) -> Flags:
+    values: Flags = {}
+    for flag in process.flags:
+        name, _, value = flag.removeprefix("--").partition("=")
+        adds_up = process.program and name in _LISTS and values.get(name)
+        values[name] = f"{values[name]},{value}" if adds_up else value
+    return values

@@ -1,0 +1,126 @@
+"""The steps that ``mk8s up`` adds when components change between ours and upstream's."""
+
+import asyncio
+import shutil
+import sys
+from typing import TYPE_CHECKING
+
+import orjson
+
+from minik8s.apimachinery import podnetworks
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning import addonpods
+from minik8s.cluster.planning.parts import NODE_COMPONENTS
+from minik8s.cluster.planning.upstream import selection
+from minik8s.cluster.processes import control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import teardown
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory
+from minik8s.cluster.state.spec import Spec
+from minik8s.kubeclient import ApiError, ResourceClient
+
+if TYPE_CHECKING:
+    from minik8s.apimachinery.meta import Object
+    from minik8s.kubeclient import Client
+
+_ADDON_KINDS = {"storage": "StorageClass", "ingress": "IngressClass", "dns": "Service"}
+_PLURALS = {"StorageClass": "storageclasses", "IngressClass": "ingressclasses"}
+
+
+def vacate_nodes(before: Spec, spec: Spec, home: Home, progress: Progress) -> None:
+    """Clear the nodes whose kubelet or proxy changes between ours and upstream's of what the other cannot take over.
+
+    For a kubelet, that is all of the node. Its pods stay bound, and start again as after a reboot.
+    """
+    nodes = _changed(before, spec, "kubelet")
+    proxies = _changed(before, spec, "proxy")
+    names = [f"{component}-{node}" for node in nodes for component in NODE_COMPONENTS]
+    names += [f"proxy-{node}" for node in proxies if node not in nodes]
+    if control.supervisor_alive(home):
+        _remove_processes(home, names)
+    for name in names:
+        if record := pidfile.load(home.run / f"{name}.pid"):
+            record.kill()
+            (home.run / f"{name}.pid").unlink(missing_ok=True)
+    for node in proxies:
+        _delete_nftables_tables(before.namespace(node))
+    teardown.require_removed(teardown.wait_for_pod_removal(teardown.start_removing_pods(before, home, nodes)))
+    for node in nodes:
+        Inventory(home).unmount(f"nodes/{node}")
+        network.remove_node(before, node)
+        progress.note(
+            f"{node} changes its kubelet and its runtime: its pods start again with empty emptyDirs, "
+            "and images have to be loaded again"
+        )
+
+
+def _changed(before: Spec, spec: Spec, component: str) -> list[str]:
+    changed = set(selection.nodes_with(before, component)) ^ set(selection.nodes_with(spec, component))
+    return [node for node in before.node_names if node in changed]
+
+
+def _delete_nftables_tables(namespace: str) -> None:
+    """Delete the tables of a proxy in nftables mode, if any: ours and upstream's declare the same sets differently."""
+    if shutil.which("nft") is None or not (network.NETNS / namespace).exists():
+        return
+    with network.configuring(namespace):
+        for table in network.run(["nft", "list", "tables"]).splitlines():
+            if table.endswith(" kube-proxy"):
+                network.run(["nft", "delete", *table.split()])
+
+
+def _remove_processes(home: Home, names: list[str]) -> None:
+    """Have the supervisor stop the processes. Asked even for none, to find one that would ignore the setting."""
+    for reply in control.ask(home, {"do": "remove", "names": names}):
+        if "error" in reply:
+            raise ClusterError(
+                f"cluster {home.name} runs a version without --upstream: first run mk8s upgrade --name {home.name}"
+            )
+
+
+async def create_additions(objects: "list[Object]", client: "Client") -> None:
+    """Create the objects of :func:`additions`.
+
+    A cluster that has the last of them is not new, and keeps what it has: a deleted class stays deleted.
+    """
+
+    def api(obj: "Object") -> ResourceClient:
+        return client.resource(obj["apiVersion"], _PLURALS.get(obj["kind"], f"{obj['kind'].lower()}s"))
+
+    last = objects[-1]
+    if (await api(last).list(field_selector=f"metadata.name={last['metadata']['name']}"))["items"]:
+        return
+    for obj in objects:
+        try:
+            await api(obj).create(obj)
+        except ApiError as error:
+            # An interrupted `up` has created it. For a Service, that also reads "its address is allocated".
+            if not error.already_exists and "already allocated" not in str(error):
+                raise
+
+
+async def retire_node_routes(client: "Client") -> None:
+    """Delete the binding by which 0.2.0 let kubelets read all Nodes, if none needs it, as our API server does."""
+    bindings = client.resource("rbac.authorization.k8s.io/v1", "clusterrolebindings")
+    found = (await bindings.list(field_selector=f"metadata.name={podnetworks.FORMER_BINDING}"))["items"]
+    if any(map(podnetworks.is_default_binding, found)):
+        nodes = (await client.resource("v1", "nodes").list())["items"]
+        if not any(map(podnetworks.needs_former_binding, nodes)):
+            await bindings.delete(podnetworks.FORMER_BINDING)
+
+
+async def additions(spec: Spec) -> "list[Object]":
+    """Return the objects that our API server adds to a new cluster, and kube-apiserver does not."""
+    command = (sys.executable, "-P", "-m", "minik8s.apiserver.poststarthooks.additions", "standard", spec.dns_address)
+    pipe = asyncio.subprocess.PIPE
+    process = await asyncio.create_subprocess_exec(*command, stdout=pipe, stderr=pipe, env=control.environment())
+    output, errors = await process.communicate()
+    if process.returncode:
+        raise ClusterError(f"cannot list the default objects: {errors.decode(errors='replace').strip()}")
+    unwanted = {kind for addon, kind in _ADDON_KINDS.items() if not spec.has_addon(addon)}
+    if addonpods.has_dns(spec):  # the Service comes with the Deployment
+        unwanted.add("Service")
+    return [obj for obj in orjson.loads(output) if obj["kind"] not in unwanted]
