@@ -16,7 +16,9 @@ def are_valid(chain: Sequence[Certificate]) -> bool:
     if len(chain) == 1:
         return True
     # Each counts the certificates that may still do without a policy, map policies, or use anyPolicy.
-    explicit = mapping = any_policy = len(chain)
+    explicit = len(chain)
+    mapping = len(chain)
+    any_policy = len(chain)
     expected = {_ANY}
     for certificate in reversed(chain[1:-1]):
         is_self_issued = certificate.issuer == certificate.subject
