@@ -1,5 +1,6 @@
-"""The steps of SECURITY.md that replace a cluster's CA, and the ports that its machines open."""
+"""The steps of SECURITY.md that replace a cluster's CA, the ports that its machines open, and a restore's new CA."""
 
+import shutil
 import subprocess
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from tests.cluster.machines.lan import Lan
 from tests.e2e.running import APPLY, config_map, eventually
 from tests.e2e.test_machines import OnLan, join_command, pod_on
+from tests.e2e.test_returning import change_address, mk8s
 from tests.security import sockets
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl", "nsenter", "openssl")]
@@ -28,6 +30,27 @@ def assert_opens_only(machine, ports):
 def is_trusted(certificate, machine):
     command = ["openssl", "verify", "-CAfile", machine.home.pki / "ca.crt", certificate]
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+def reaches_host(machine):
+    """Return whether a pod reaches an API server at ``host.minik8s.internal``."""
+    curl = ("curl", "--silent", "--insecure", "--max-time", "5", machine.spec.api_url(host="host.minik8s.internal"))
+    return machine.kubectl_run("exec", "deployment/web", "--", *curl, check=False).returncode == 0
+
+
+def assert_last_control_plane_is_restored_apart(machine, tmp_path):
+    backup = str(tmp_path / "backup.tgz")
+    old_kubeconfig = shutil.copy(machine.home.kubeconfig, tmp_path / "old-kubeconfig")
+    machine.down()
+    assert machine.home.exists(), "the last control plane has nothing to leave, so it only stops"
+    mk8s(machine, "backup", "save", backup)
+    change_address(machine, "198.18.7.12")
+    assert "a separate cluster" in mk8s(machine, "backup", "restore", backup, "--replace")
+    assert "has new CAs" in machine.up().stdout
+    assert machine.get("configmap", "kept")
+    visit = machine.kubectl_run("get", "nodes", f"--kubeconfig={old_kubeconfig}", check=False)
+    assert "certificate signed by unknown authority" in visit.stderr
+    assert join_command(machine, "--control-plane"), "it can read the cluster's settings"
 
 
 def test_new_ca_ends_old_certificates_and_keeps_the_clusters_objects(tmp_path):
@@ -60,6 +83,11 @@ def test_new_ca_ends_old_certificates_and_keeps_the_clusters_objects(tmp_path):
             assert first.kubectl("exec", "deployment/web", "--", "echo", "hello").strip() == "hello"
             assert_opens_only(first, api_and_store(first, "etcd-0"))
             assert_opens_only(second, [*api_and_store(second, "etcd-second"), *NODE])
+            eventually(lambda: reaches_host(second), "a pod reaches the first machine by name", interval=1)
+            assert "objects saved" in mk8s(second, "snapshot", "save", "before")
+            assert first.down("--purge").stderr == ""
+            eventually(lambda: reaches_host(second), "the name has moved to the second", 120, interval=1)
+            assert_last_control_plane_is_restored_apart(second, tmp_path)
         finally:
             second.down("--purge")
             first.down("--purge")
