@@ -362,7 +362,7 @@ def is_refused() -> bool:
     return "id already in use" in run("sh", "-c", 'docker logs "$0" 2>&1', container_of("admin"))
 
 
-@pytest.mark.parametrize("signal", ["TERM", "KILL"])
+@pytest.mark.parametrize("signal", [pytest.param("TERM", marks=pytest.mark.matrix), "KILL"])
 def test_recovers_from_a_restart_of_the_engine(composed: Composed, workloads: None, signal: str) -> None:
     eventually(lambda: "Ready" in admin_log_since_its_start(), "admin is up", RECOVERY_SECONDS, interval=0.5)
     composed.engine.stop(signal)

@@ -123,10 +123,14 @@ class TestCommands:
         assert re.search(pattern, output, re.DOTALL), output
 
 
-TUTORIALS = ("first-application.md", "what-happens-when-you-apply.md", "breaking-a-cluster.md")
+TUTORIALS = [
+    pytest.param("first-application.md", marks=compose_stack.MARKS),
+    pytest.param("what-happens-when-you-apply.md", marks=[*compose_stack.MARKS, pytest.mark.matrix]),
+    pytest.param("breaking-a-cluster.md", marks=[*compose_stack.MARKS, pytest.mark.matrix]),
+]
 
 
-@pytest.mark.parametrize("name", [pytest.param(name, marks=compose_stack.MARKS) for name in TUTORIALS])
+@pytest.mark.parametrize("name", TUTORIALS)
 def test_tutorial_runs_on_a_mac_with_docker(mac, name, tmp_path):
     assert "creating cluster default with Docker Compose" in check_tutorial(name, mac, tmp_path)
 
