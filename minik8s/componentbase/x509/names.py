@@ -124,8 +124,9 @@ def _constraint(base: Element) -> Name:
             raise ValueError("invalid mask in an IP constraint")
         return Name(kind, f"{address}/{mask.count('1')}")
     value = base.content.decode("ascii")
-    syntax = _MAILBOX if kind == EMAIL and "@" in value else rf"\.?{_DOMAIN}"
-    if not re.fullmatch(syntax, value) or (kind == URI and _address(value) is not None):
+    is_mailbox = kind == EMAIL and "@" in value
+    is_well_formed = re.fullmatch(_MAILBOX, value) if is_mailbox else re.fullmatch(rf"\.?{_DOMAIN}", value)
+    if not is_well_formed or (kind == URI and _address(value) is not None):
         raise ValueError(f"failed to parse constraint {value!r}")
     return Name(kind, value)
 
