@@ -17,7 +17,7 @@ async def test_a_changed_ca_file_is_reloaded(tmp_path: Path, monkeypatch: pytest
     review = {"kind": "TokenReview", "spec": {"token": "nobody's"}}
     with running(trusted) as server:
         webhook = GenericWebhook("--some-flag", str(kubeconfig(tmp_path / "webhook", other, server.url)))
-        with pytest.raises(WebhookError, match="certificate verify failed"):
+        with pytest.raises(WebhookError, match="certificate signed by unknown authority"):
             await webhook.post(review)
         other.ca.write_bytes(trusted.ca.read_bytes())
         assert (await webhook.post(review))["status"]["authenticated"] is False
