@@ -12,6 +12,7 @@ A few kilobytes can unpack to more than any disk holds, so extraction fails rath
 bytes free.
 """
 
+import ctypes
 import errno
 import gzip
 import hashlib
@@ -19,6 +20,7 @@ import importlib
 import io
 import os
 import posixpath
+import signal
 import stat
 import sys
 import tarfile
@@ -44,6 +46,7 @@ _GZIP_MAGIC = b"\x1f\x8b\x08"
 _ZSTD_MAGICS = (b"\x28\xb5\x2f\xfd", *(bytes([0x50 + kind, 0x2A, 0x4D, 0x18]) for kind in range(16)))
 _ZSTD_WINDOW_LOG = 29  # 512 MiB, as containerd; the library's default refuses what `zstd --long=28` writes
 _CHUNK = 1 << 18
+_PR_SET_PDEATHSIG = 1
 _PROC_USER_INIT_INO = 0xEFFFFFFD  # the inode of the initial user namespace
 
 
@@ -339,6 +342,8 @@ def main(blob: str, directory: str, diff_id: str, reserve: str) -> None:
 
 
 if __name__ == "__main__":
+    # End with the kubelet, or this would go on writing into a folder that `down --purge` is deleting.
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     sys.path += sys.argv[5:]
     try:
         main(*sys.argv[1:5])
