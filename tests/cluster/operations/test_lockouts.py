@@ -11,6 +11,7 @@ from minik8s.cli.dashboard.calls import Calls
 from minik8s.cli.local import componentstates
 from minik8s.cluster.operations import lockouts
 from minik8s.cluster.state.spec import Spec
+from minik8s.diagnosis import ComponentState
 from minik8s.kubeclient import Client, Config
 from tests.apiserver.conftest import pki  # noqa: F401
 from tests.apiserver.encryption.test_configuration import key
@@ -77,7 +78,7 @@ async def test_the_dashboard_names_a_secret_whose_key_is_not_configured(store, p
     file.write_text(yaml.safe_dump({"kind": "EncryptionConfiguration", "resources": [entry]}))
     encrypting = ApiServer(tmp_path / "encrypting", store, pki, f"--encryption-provider-config={file}")
     plain = ApiServer(tmp_path / "plain", store, pki)
-    monkeypatch.setattr(componentstates, "components", lambda config: {"apiserver-0": "running"})
+    monkeypatch.setattr(componentstates, "components", lambda config: {"apiserver-0": ComponentState("running")})
     monkeypatch.setattr(componentstates, "home_of", Mock())
     monkeypatch.setattr(componentstates, "provider_of", lambda home: provider_of(plain))
     try:
