@@ -13,7 +13,7 @@ from uvicorn.server import ServerState
 
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.http2._fields import BadRequest, Malformed, RequestHead, check_trailers
-from minik8s.apiserver.http2.exchange import Exchange
+from minik8s.apiserver.http2.exchange import Exchange, ExchangeConnection
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.connection import MAX_HEAD_BYTES
 from minik8s.componentbase.tokenbucket import TokenBucket
@@ -21,7 +21,6 @@ from minik8s.componentbase.world import current_world
 from minik8s.etcd_raft.http2 import frames
 from minik8s.etcd_raft.http2.connection import Stream
 from minik8s.etcd_raft.http2.frames import ErrorCode, StreamFailed
-from minik8s.etcd_raft.http2.server import AcceptedConnection
 from minik8s.etcd_raft.http2.table import Field
 
 #: Upstream's values: streams per connection, and the unread body of one.
@@ -49,7 +48,7 @@ class Http2Settings:
     goaway_chance: float = 0.0
 
 
-class Http2Connection(AcceptedConnection):
+class Http2Connection(ExchangeConnection):
     """Serves ``app`` to one client. It joins uvicorn's ``state``, so the server stops it with its other connections."""
 
     def __init__(self, app: ASGIApp, state: ServerState, settings: Http2Settings) -> None:

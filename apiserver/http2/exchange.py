@@ -6,8 +6,9 @@ HTTP/1.1 ends only the stream here, so handlers need not know which protocol the
 
 import asyncio
 import logging
+from abc import abstractmethod
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from starlette.types import ASGIApp, Message
 
@@ -18,13 +19,37 @@ from minik8s.apiserver.timeslice import next_turn
 from minik8s.etcd_raft.http2 import frames
 from minik8s.etcd_raft.http2.connection import Stream
 from minik8s.etcd_raft.http2.frames import ErrorCode, StreamFailed
+from minik8s.etcd_raft.http2.server import AcceptedConnection
 from minik8s.etcd_raft.http2.table import CONNECTION_HEADERS, Field, is_allowed
-
-if TYPE_CHECKING:
-    from minik8s.apiserver.http2.connection import Http2Connection
 
 log = logging.getLogger(__name__)
 _WITHOUT_BODY = (204, 304)
+
+
+class ExchangeConnection(AcceptedConnection):
+    """What an exchange needs of its connection. :mod:`.connection` implements and describes these methods."""
+
+    @property
+    @abstractmethod
+    def default_headers(self) -> list[Field]: ...
+
+    @abstractmethod
+    def user(self, read: Callable[[Any], User | None]) -> User | None: ...
+
+    @abstractmethod
+    def write_response(self, data: bytes) -> None: ...
+
+    @abstractmethod
+    def on_response(self) -> None: ...
+
+    @abstractmethod
+    def on_request_end(self) -> None: ...
+
+    @abstractmethod
+    def on_stream_end(self) -> None: ...
+
+    @abstractmethod
+    def shutdown(self) -> None: ...
 
 
 class Exchange(Stream):
@@ -34,9 +59,9 @@ class Exchange(Stream):
         "_body", "_changed", "_expects_continue", "_is_read", "_lost_callbacks", "_missing", "_omits_body", "_started",
         "_was_refused", "_writable_callback", "more_body",
     )  # fmt: skip
-    connection: "Http2Connection"
+    connection: ExchangeConnection
 
-    def __init__(self, connection: "Http2Connection", id: int, head: RequestHead, has_body: bool) -> None:
+    def __init__(self, connection: ExchangeConnection, id: int, head: RequestHead, has_body: bool) -> None:
         Stream.__init__(self, connection, id)
         self.remote_closed = not has_body
         self.more_body = has_body

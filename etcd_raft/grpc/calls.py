@@ -12,7 +12,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from minik8s.etcd_raft.grpc.messages import PREFIX, MessageReader, prefixed
 from minik8s.etcd_raft.grpc.requests import RequestHead
@@ -21,9 +21,7 @@ from minik8s.etcd_raft.http2 import frames
 from minik8s.etcd_raft.http2.connection import Stream
 from minik8s.etcd_raft.http2.frames import ErrorCode, StreamFailed
 from minik8s.etcd_raft.http2.headers import encode
-
-if TYPE_CHECKING:
-    from minik8s.etcd_raft.grpc.server import ServerConnection
+from minik8s.etcd_raft.http2.server import AcceptedConnection
 
 log = logging.getLogger(__name__)
 
@@ -56,13 +54,29 @@ class Streaming:
         self.run = run
 
 
+class _Server(Protocol):
+    """What the calls of all connections share."""
+
+    max_message: int
+    refusal: type[Exception]
+    tasks: set[asyncio.Task[None]]
+    held: int
+
+
+class CallConnection(AcceptedConnection):
+    """What a call needs of its connection."""
+
+    server: _Server
+    common_name: str
+
+
 class ServerStream(Stream):
     """The server side of one call."""
 
     __slots__ = ("_head_sent", "_inbox", "_messages", "_method", "_waiter", "deadline", "expired", "head", "task")
-    connection: "ServerConnection"
+    connection: CallConnection
 
-    def __init__(self, connection: "ServerConnection", id: int, head: RequestHead, method: Unary | Streaming) -> None:
+    def __init__(self, connection: CallConnection, id: int, head: RequestHead, method: Unary | Streaming) -> None:
         Stream.__init__(self, connection, id)
         self.head = head
         self.task: asyncio.Task[None] | None = None

@@ -9,6 +9,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from minik8s.etcd_raft.grpc.calls import CallConnection
 from minik8s.etcd_raft.grpc.calls import ServerStream as ServerStream
 from minik8s.etcd_raft.grpc.calls import Streaming as Streaming
 from minik8s.etcd_raft.grpc.calls import Unary as Unary
@@ -18,7 +19,6 @@ from minik8s.etcd_raft.http2 import frames
 from minik8s.etcd_raft.http2.connection import Stream
 from minik8s.etcd_raft.http2.frames import ConnectionFailed, ErrorCode, StreamFailed
 from minik8s.etcd_raft.http2.headers import MAX_LIST_SIZE, encode
-from minik8s.etcd_raft.http2.server import AcceptedConnection
 
 #: ALPN preference. gRPC clients offer only h2; a client that offers both wants an HTTP/1.1 endpoint or the gateway.
 PROTOCOLS = ("http/1.1", "h2")
@@ -34,8 +34,10 @@ _KEEPALIVE_SECONDS = 7200.0
 _KEEPALIVE_TIMEOUT = 20.0
 
 
-class ServerConnection(AcceptedConnection):
+class ServerConnection(CallConnection):
     """The server side of one HTTP/2 connection."""
+
+    server: "Server"
 
     def __init__(self, server: "Server") -> None:
         super().__init__(server.settings, RequestHead)
