@@ -34,6 +34,9 @@ INTERNAL_GATEWAYS = Difference("Gateways", "answer on their addresses", ("rootle
 OWN_FILES = Difference("`hostPath`", "is a path of the machine", ("kubeadm",), "is in the node's own files")
 MACHINE_NETWORK = Difference("`hostNetwork`", "is the node's network", ("containerd",), "is the machine's")
 ABANDONED_EXECS = Difference("An `exec` whose client has left", "is killed", ("containerd",), "may remain, as upstream")
+CUT_ATTACH = Difference(
+    "The output of `attach`", "arrives whole", ("containerd",), "may lose its last 32 KiB when the container exits"
+)
 NO_LIMITS = Difference("Resource limits", "are enforced", ("rootless",), "need cgroups that systemd delegates")
 
 DIFFERENCES = [value for value in list(globals().values()) if isinstance(value, Difference)]

@@ -1,6 +1,6 @@
 """The program in the pod of ``test_slow_readers``: it writes known data, and records how far it has got.
 
-write NAME SIZE   to standard output; without arguments, it reads them from standard input
+write NAME SIZE   to standard output; without arguments, it reads them and the seconds to linger from standard input
 serve SIZE        as the response to GET /NAME/SIZE, without a length, so that only EOF ends it; first to FILE
 finish            let each writer end after another 20 MiB, which is more than a kubelet reads ahead
 status            print ``{NAME: [bytes written, whether the writer still runs]}``
@@ -12,6 +12,7 @@ import os
 import random
 import socketserver
 import sys
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -68,7 +69,9 @@ def _print(block: bytes) -> None:
 
 if __name__ == "__main__":
     if sys.argv[1] == "write":
-        _write(_print, *(sys.argv[2:] or input().split()))
+        name, size, linger = [*sys.argv[2:], "0"] if sys.argv[2:] else input().split()
+        _write(_print, name, size)
+        time.sleep(int(linger))
     elif sys.argv[1] == "serve":
         FILE.write_bytes(b"".join(blocks(int(sys.argv[2]))))
         socketserver.ThreadingTCPServer.request_queue_size = 64

@@ -20,7 +20,7 @@ import pytest
 
 from minik8s.testing.cluster import Cluster, KubectlError
 from tests.behaviour import source
-from tests.behaviour.differences import ABANDONED_EXECS, LOOPBACK_NODE_PORTS
+from tests.behaviour.differences import ABANDONED_EXECS, CUT_ATTACH, LOOPBACK_NODE_PORTS
 from tests.behaviour.pods import node_address
 from tests.waiting import eventually, stretched
 
@@ -127,7 +127,8 @@ def routes(cluster: Cluster, differs: Any) -> Iterator[dict[str, Route]]:
             return output(cluster, client, "exec", "source", "-c", "server", "--", *PROGRAM, "write", name, str(size))
 
         def attach(client: str, name: str, size: int) -> Any:
-            return output(cluster, client, "attach", "-iq", "source", "-c", client, line=f"{name} {size}\n")
+            linger = 3 if differs(CUT_ATTACH) else 0
+            return output(cluster, client, "attach", "-iq", "source", "-c", client, line=f"{name} {size} {linger}\n")
 
         found: dict[str, Route] = {}
         for client in CLIENTS:
