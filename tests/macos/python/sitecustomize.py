@@ -124,6 +124,7 @@ def _additions(module):
         "fcntl": {"F_FULLFSYNC": _F_FULLFSYNC, "fcntl": control},
         "os": {"uname": lambda: os.uname_result(("Darwin", os.uname().nodename, "24.0.0", "", "arm64"))},
         "resource": {"getrlimit": get_limit, "setrlimit": set_limit},
+        "socket": {"TCP_KEEPALIVE": getattr(module, "TCP_KEEPIDLE", None)},  # its name there
         "sys": {"platform": "darwin"},
     }.get(module.__name__, {})
 
