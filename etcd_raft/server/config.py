@@ -9,7 +9,9 @@ from minik8s.etcd_raft.server import flags as etcd_flags
 from minik8s.etcd_raft.server.flags import FlagError
 from minik8s.etcd_raft.tlsinfo import TLS
 
-VERSION = "3.5.1"  # the etcd release whose API is implemented; clients detect features by it
+#: The etcd release whose API is implemented. Clients detect features by it: kube-apiserver requests a watch's progress
+#: only from 3.5.13 on, and without that its 1.34 fails every watch that names no resourceVersion.
+VERSION = "3.5.13"
 API_VERSION = "3.5"
 _DEFAULT_QUOTA = 2 << 30
 

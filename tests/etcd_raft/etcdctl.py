@@ -113,6 +113,7 @@ async def session(binary: str, cluster: ClusterProcesses, line: str) -> AsyncIte
 _MASKS = [
     (r"https?://[\w.]+:\d+", "URL"),
     (r"127\.0\.0\.1:\d+", "ADDRESS"),
+    (r"\b3\.5\.\d+\b", "3.5.0"),  # the patch releases differ
     (r'("(?:raft_term|raftTerm|RaftTerm|raftIndex|raftAppliedIndex)" ?: ?)\d+', r"\1N"),
     (r'("(?:cluster_id|member_id|memberID|leader|ClusterID|MemberID|Leader|ID|MemberID)" ?: ?)\d+', r"\1ID"),
     (r'("(?:dbSize|dbSizeInUse|DBSize|hash|Hash|TTL|authRevision)" ?: ?)-?\d+', r"\1N"),

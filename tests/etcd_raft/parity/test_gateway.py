@@ -146,6 +146,7 @@ _UNEQUAL = ("cluster_id", "member_id", "ID", "raft_term", "leader", "raftIndex",
 def masked(text: str) -> str:
     for name in _UNEQUAL:
         text = re.sub(rf'"{name}":("\d{{9,}}"|"?\d+"?|"[^"]*")', f'"{name}":"?"', text)
+    text = re.sub(r'"3\.5\.\d+"', '"3.5.0"', text)  # the patch releases differ
     return re.sub(r"http://127\.0\.0\.1:\d+", "URL", text)
 
 

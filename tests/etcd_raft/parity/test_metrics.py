@@ -128,7 +128,8 @@ async def test_metrics_url_serves_health_but_not_the_gateway(cluster: ClusterPro
         assert (await http.get("/health")).json() == {"health": "true", "reason": ""}
         assert (await http.get("/readyz")).text == "ok\n"
         assert (await http.get("/livez?verbose")).text == "[+]serializable_read ok\nok\n"
-        assert (await http.get("/version")).json()["etcdserver"].startswith("3.5.")
+        version = (await http.get("/version")).json()["etcdserver"]
+        assert tuple(map(int, version.split("."))) >= (3, 5, 13), "kube-apiserver would not request a watch's progress"
         assert "etcd_server_has_leader 1" in (await http.get("/metrics")).text
         assert (await http.post("/v3/kv/range", json={"key": "YQ=="})).status_code == 404
 
