@@ -6,6 +6,7 @@ each. ``benchmarks/httpclient.py`` compares it with httpx.
 
 import asyncio
 import select
+import ssl
 from collections.abc import AsyncGenerator
 from typing import Any
 
@@ -31,6 +32,8 @@ _MAX_IDLE_CONNECTIONS = 64
 _IDLE_SECONDS = 60.0
 #: A connection used this recently is reused without polling it for a hang-up.
 _FRESH_SECONDS = 0.05
+#: How often to look for a renewed client certificate while connections are reused.
+_RENEWAL_CHECK_SECONDS = 1.0
 #: The limit on concurrent requests; further ones queue. Streams are long-lived and do not count.
 MAX_IN_FLIGHT = 64
 #: The limit on streams that connect at once. A thousand watches would keep other clients out of a restarted server.
@@ -85,6 +88,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
         self._received = 0  # the bytes of the current response
         self.closed = False
         self.last_activity = 0.0
+        self.context: ssl.SSLContext | None = None  # with which it was opened
 
     # --- the transport ------------------------------------------------------------------------------------------
 
@@ -197,6 +201,8 @@ class HttpClient(Transport):
         self._idle: list[_Connection] = []
         self._open: set[_Connection] = set()
         self._closed = False
+        self._current_context: ssl.SSLContext | None = None
+        self._context_checked = 0.0
         self._in_flight = asyncio.Semaphore(MAX_IN_FLIGHT)
         self._connecting_streams = asyncio.Semaphore(_MAX_CONNECTING_STREAMS)
 
@@ -277,14 +283,19 @@ class HttpClient(Transport):
         return self._reuse() or await self._dial()
 
     def _reuse(self) -> _Connection | None:
+        """Return an idle connection. One with an outdated certificate is closed, since that will expire."""
         now = self.clock()
+        if self._idle and self._context and now - self._context_checked >= _RENEWAL_CHECK_SECONDS:
+            self._current_context = self._context()
+            self._context_checked = now
         while self._idle:
             # Reuse the most recent connection, so that the others expire.
             connection = self._idle.pop()
             if connection.closed:
                 continue
             idle = now - connection.last_activity
-            if idle < _FRESH_SECONDS or (idle < _IDLE_SECONDS and not connection.hung_up()):
+            is_alive = idle < _FRESH_SECONDS or (idle < _IDLE_SECONDS and not connection.hung_up())
+            if is_alive and connection.context is self._current_context:
                 return connection
             connection.close()
         return None
@@ -305,15 +316,18 @@ class HttpClient(Transport):
 
     async def _connect(self) -> _Connection:
         try:
+            context = self._context() if self._context else None
+            self._current_context = context
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 _, connection = await current_world().connect(
                     lambda: _Connection(self),
                     **await route(self._proxy_url, self._host, self._port),
-                    ssl=self._context() if self._context else None,
+                    ssl=context,
                     server_hostname=self._server_name,
                 )
         except OSError as error:
             raise self._connect_error(error, CONNECT_TIMEOUT) from error
+        connection.context = context
         self._open.add(connection)
         return connection
 
