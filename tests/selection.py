@@ -3,6 +3,7 @@
 import argparse
 import fnmatch
 import functools
+import re
 from collections import Counter
 from pathlib import Path
 
@@ -12,6 +13,11 @@ from minik8s.testrunner import prerequisites
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 _NOT_QUICK = ("root", "docker", "binary", "long")
+#: Part of the matrix, though no mark can say so: on further providers the lockouts that lie in the API, and more seeds.
+_REPETITIONS = re.compile(
+    r"tests/e2e/test_lockouts\.py::.*\[(kubeadm|compose)-(dead webhook|denying policy|deleted system roles|missing key)"
+    r"|tests/e2e/test_ownership\.py::.*\[1\]"
+)
 #: The test files to collect, relative to the repository. It is not set when all are.
 _files = pytest.StashKey[list[str]]()
 _paths = pytest.StashKey[set[Path]]()
@@ -132,6 +138,11 @@ def pytest_configure_node(node) -> None:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     return True if _paths in config.stash and collection_path not in config.stash[_paths] else None
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if _REPETITIONS.match(item.nodeid):
+        item.add_marker("matrix")
 
 
 def _is_wanted(item: pytest.Item) -> bool:
