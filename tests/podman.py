@@ -31,5 +31,5 @@ def podman_service():
             left = subprocess.run([*podman, "rm", "--all", "--force"], capture_output=True, text=True, **options)
     for mount in reversed(mounting.below(folder)):
         mounting.unmount(mount)
-    shutil.rmtree(folder)
+    shutil.rmtree(folder, ignore_errors=True)  # a container's clean-up process may still write its event
     assert left.stdout == ""
