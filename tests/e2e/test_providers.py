@@ -1,5 +1,7 @@
 """Every cluster command on every provider. Compose is driven from an imitated Mac, which reaches only 127.0.0.1."""
 
+import base64
+import json
 import os
 import re
 import subprocess
@@ -7,9 +9,11 @@ import sys
 
 import pytest
 
+from minik8s.componentbase.host import statefile
 from tests import macos
 from tests.docs.test_tutorials import check_tutorial
 from tests.e2e import compose_stack
+from tests.waiting import eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
@@ -117,6 +121,27 @@ class TestCommands:
         script, pattern = COMMANDS[command]
         output = shell(folder, script)
         assert re.search(pattern, output, re.DOTALL), output
+        if command == "status" and (folder / "home/default/compose").exists():
+            assert_renewal_reaches_the_host(folder)
+
+
+def assert_renewal_reaches_the_host(folder):
+    """Make the host's kubeconfig hold an earlier key than the cluster has, and type no command."""
+    kubeconfig = folder / "home/default/kubeconfig"
+    record = folder / "home/default/compose/credential-copies.json"
+    current = kubeconfig.read_text()
+    copies = json.loads(record.read_text())
+    earlier_key = base64.b64encode(b"an earlier key").decode()
+    kubeconfig.write_text(current.replace(copies["credentials"][-1], earlier_key))
+    os.chown(kubeconfig, 0, 1234)
+    assert str(kubeconfig) in copies["files"]
+    copies["credentials"][-1] = earlier_key
+    copies["files"] = [f"{folder}/no-directory/config", str(kubeconfig)]
+    statefile.write(record, json.dumps(copies).encode())
+    eventually(lambda: earlier_key not in record.read_text(), "the renewal", 180)
+    assert kubeconfig.read_text() == current
+    assert kubeconfig.stat().st_gid == 1234
+    assert not (folder / "no-directory").exists()
 
 
 TUTORIALS = [

@@ -17,7 +17,15 @@ import orjson
 
 from minik8s.cluster.certs.kubeconfig import update
 from minik8s.cluster.processes.heartbeats import Heartbeats
-from minik8s.cluster.providers.compose import _containers, _readiness, _reaper, _renewal, _shutdown, _staleimage
+from minik8s.cluster.providers.compose import (
+    _containers,
+    _hostcopies,
+    _readiness,
+    _reaper,
+    _renewal,
+    _shutdown,
+    _staleimage,
+)
 from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig
 from minik8s.cluster.providers.compose._network import RouteController
 from minik8s.componentbase import logs, process
@@ -26,6 +34,7 @@ from minik8s.kubeclient.informer import without_managed_fields
 
 _WORKING_DIRECTORY = "com.docker.compose.project.working_dir"
 _RENEWAL_POLL_SECONDS = 5.0
+_RENEWAL_RETRY_SECONDS = 300.0
 _NEXT_STEPS = """
 The cluster is up, {nodes} Ready. Next, in another terminal:
   docker compose exec admin mk8s apply -f examples/01-hello.yaml
@@ -86,18 +95,19 @@ def _write_own_kubeconfig(content: bytes, server: str) -> None:
 
 
 async def _follow_renewals(options: argparse.Namespace, written: bytes) -> None:
-    """Rewrite both kubeconfigs whenever the service ``pki`` has renewed the certificate. Runs until cancelled."""
+    """Rewrite the kubeconfigs whenever the service ``pki`` has renewed the certificate. Runs until cancelled."""
     while True:
         await asyncio.sleep(_RENEWAL_POLL_SECONDS)
-        content = options.kubeconfig.read_bytes()
-        if content == written:
-            continue
-        written = content
-        _write_own_kubeconfig(content, options.server)
         try:
-            write_kubeconfig(content, options.beside / "kubeconfig")
-        except OSError as error:
-            print(f"the renewed kubeconfig is not beside the Compose file: {error.strerror}", flush=True)
+            if (content := options.kubeconfig.read_bytes()) != written:
+                written = content
+                _write_own_kubeconfig(content, options.server)
+                write_kubeconfig(content, options.beside / "kubeconfig")
+            if _hostcopies.is_outdated(options.beside, options.kubeconfig):
+                await asyncio.to_thread(_hostcopies.renew, options.beside, options.kubeconfig)
+        except (OSError, ValueError) as error:
+            print(f"a kubeconfig on the host is not renewed: {error}", flush=True)
+            await asyncio.sleep(_RENEWAL_RETRY_SECONDS)
 
 
 def _other_clone_note(record: Path) -> str:
@@ -149,7 +159,12 @@ async def _serve(options: argparse.Namespace, content: bytes, message: str) -> N
                 await _staleimage.watch(options.beside, Path(notice))
             await asyncio.Event().wait()
 
-        loops = [report(), watch_nodes(), _renewal.run(), _follow_renewals(options, content)]
+        loops = [
+            report(),
+            watch_nodes(),
+            _renewal.run(options.pods / "ca-before-renewal"),
+            _follow_renewals(options, content),
+        ]
         if routes:
             loops.append(routes.run())
         await process.first_failure(*loops)

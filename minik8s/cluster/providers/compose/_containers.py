@@ -91,6 +91,26 @@ def inspect_services(api: Any, project: str) -> dict[str, dict[str, Any]]:
     return {container["Config"]["Labels"][SERVICE]: container for container in reversed(containers)}
 
 
+def run_once(api: Any, image: str, command: list[str], host_config: dict[str, Any]) -> str:
+    """Run a command in a new container without a network, and return its output. Raises OSError if it fails."""
+    config = {
+        "Image": image,
+        "Cmd": command,
+        "Labels": {_PROJECT: "", SERVICE: ""},
+        "HostConfig": {**host_config, "NetworkMode": "none"},
+    }
+    container = api.create_container_from_config(config)["Id"]
+    try:
+        api.start(container)
+        has_failed = api.wait(container)["StatusCode"]
+        output = str(api.logs(container).decode(errors="replace").strip())
+    finally:
+        api.remove_container(container, force=True)
+    if has_failed:
+        raise OSError(output)
+    return output
+
+
 def lock_node(directory: Path, *, wait: bool) -> int | None:
     """Take the lock that a node's kubelet holds for as long as it runs, and return its file descriptor.
 

@@ -12,8 +12,9 @@ from typing import Any
 
 import orjson
 
-from minik8s.cluster.providers.compose._containers import _PROJECT, SERVICE, engine, services
+from minik8s.cluster.providers.compose._containers import SERVICE, engine, run_once, services
 from minik8s.componentbase import clocksteps
+from minik8s.componentbase.host import statefile
 
 #: Where ``admin`` mounts the volume of ``pki``.
 FOLDER = Path("/mnt/pki")
@@ -23,29 +24,41 @@ _DAY = 86_400
 _RETRY_SECONDS = 300
 
 
-async def run() -> None:
-    """Check the certificates when the last check is a day ago, or in the future. Runs until cancelled."""
+async def run(unfinished: Path) -> None:
+    """Check the certificates when the last check is a day ago, or in the future. Runs until cancelled.
+
+    During a check, the file ``unfinished`` holds the CAs from before it, so that an interrupted one is repeated.
+    """
     while True:
         await asyncio.sleep(clocksteps.PERIOD)
         try:
-            if 0 <= time.time() - (FOLDER / ARGUMENTS).stat().st_mtime < _DAY:
-                continue
-            await asyncio.to_thread(_renew)
+            is_recent = 0 <= time.time() - (FOLDER / ARGUMENTS).stat().st_mtime < _DAY
+            if not unfinished.exists():
+                if is_recent:
+                    continue
+                statefile.write(unfinished, _authorities())
+            await asyncio.to_thread(_renew, unfinished.read_bytes())
+            unfinished.unlink()
         except (OSError, ValueError) as error:
             print(f"certificates are not renewed: {error}; try: docker compose run --rm pki", flush=True)
         await asyncio.sleep(_RETRY_SECONDS)
 
 
-def _renew() -> None:
-    authorities = {file: file.read_bytes() for file in (*FOLDER.glob("*.crt"), FOLDER / "etcd/ca.crt")}
+def _authorities() -> bytes:
+    return b"".join(file.read_bytes() for file in (*sorted(FOLDER.glob("*.crt")), FOLDER / "etcd/ca.crt"))
+
+
+def _renew(previous_authorities: bytes) -> None:
     with engine(_RETRY_SECONDS) as api:
         admin = api.inspect_container(socket.gethostname())
         entries = {entry["Labels"][SERVICE]: entry for entry in services(api, admin)}
         entries.pop("pki", None)
         volumes = {name: _volume(entry, "/pki") for name, entry in entries.items()}
-        binds = [f"{volume}:/pki/components/{name}" for name, volume in volumes.items() if volume]
-        print(_run_pki(api, admin["Config"]["Image"], [f"{_volume(admin, str(FOLDER))}:/pki", *binds]), flush=True)
-        if all(file.read_bytes() == content for file, content in authorities.items()):
+        binds = [f"{_volume(admin, str(FOLDER))}:/pki"]
+        binds += [f"{volume}:/pki/components/{name}" for name, volume in volumes.items() if volume]
+        command = ["python", "-m", "minik8s.cluster.pki", *orjson.loads((FOLDER / ARGUMENTS).read_bytes())]
+        print(run_once(api, admin["Config"]["Image"], command, {"Binds": binds}), flush=True)
+        if _authorities() == previous_authorities:
             return
         for name, entry in entries.items():  # some read a CA only when they start; a node restarts its proxy
             if volumes[name] and entry["State"] == "running" and name != "admin" and not name.endswith("-proxy"):
@@ -55,23 +68,3 @@ def _renew() -> None:
 
 def _volume(container: dict[str, Any], path: str) -> str:
     return next((mount.get("Name", "") for mount in container["Mounts"] if mount["Destination"] == path), "")
-
-
-def _run_pki(api: Any, image: str, binds: list[str]) -> str:
-    """Return the program's output. Raises OSError if it fails."""
-    config = {
-        "Image": image,
-        "Cmd": ["python", "-m", "minik8s.cluster.pki", *orjson.loads((FOLDER / ARGUMENTS).read_bytes())],
-        "Labels": {_PROJECT: "", SERVICE: ""},
-        "HostConfig": {"Binds": binds, "NetworkMode": "none"},
-    }
-    container = api.create_container_from_config(config)["Id"]
-    try:
-        api.start(container)
-        has_failed = api.wait(container)["StatusCode"]
-        output = str(api.logs(container).decode(errors="replace").strip())
-    finally:
-        api.remove_container(container, force=True)
-    if has_failed:
-        raise OSError(output)
-    return output

@@ -9,6 +9,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import time
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -32,6 +33,14 @@ _POD_GRACE_SECONDS = 10
 INTERRUPTED = "interrupted"
 #: A service that stopped at most so long before admin is taken to have stopped with it.
 _TOGETHER_SECONDS = 30.0
+_CLOCK_OFFSET_AT_START = time.time() - time.monotonic()
+
+
+def _mark_interrupted(interrupted: Path) -> None:
+    """Date the file as if the clock had never jumped forward, since a service may have stopped before the jump."""
+    earliest = min(time.time(), time.monotonic() + _CLOCK_OFFSET_AT_START)
+    interrupted.touch()
+    os.utime(interrupted, (earliest, earliest))
 
 
 def resume(interrupted: Path) -> None:
@@ -72,7 +81,7 @@ def clean_up(pods: Path, kubeconfig: Path, content: bytes) -> None:
         with engine(EXIT_TIMEOUT) as api:
             on_host = host_path(api, str(pods))
     except OSError as error:
-        (pods / INTERRUPTED).touch()
+        _mark_interrupted(pods / INTERRUPTED)
         sys.exit(f"the cluster resumes when the engine is back: {error}")
     nodes = [node for node in pods.iterdir() if node.is_dir()]
     # We hold these locks until we exit, so a kubelet that is restarted meanwhile waits for us.

@@ -12,7 +12,7 @@ from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
-from minik8s.cluster.providers.compose import _files
+from minik8s.cluster.providers.compose import _files, _hostcopies
 from minik8s.cluster.providers.compose._project import Project, compose_command
 from minik8s.cluster.state.home import Home, write
 from minik8s.cluster.state.spec import Spec, others
@@ -117,3 +117,4 @@ def write_kubeconfig(project: Project, home: Home) -> None:
     content = orjson.loads(text.replace(b"mk8s-compose", f"mk8s-{home.name}".encode()))
     kubeconfig.renew(home, content)
     write(home.pki / "ca.crt", base64.b64decode(content["clusters"][0]["cluster"]["certificate-authority-data"]))
+    _hostcopies.record(project.directory, home)

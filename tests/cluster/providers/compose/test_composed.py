@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import time
 from argparse import Namespace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -122,6 +123,14 @@ def test_service_that_the_engine_refuses_does_not_keep_the_others_down(tmp_path,
         _shutdown.resume(interrupted)
     assert engine.started == ["etcd-0"]
     assert interrupted.exists(), "the next start tries again"
+
+
+@pytest.mark.parametrize("step", [-86_400, 0, 86_400])
+def test_service_resumes_whatever_the_clock_did_after_it_stopped(tmp_path, monkeypatch, step):
+    service = EngineThatRefusesNode().inspect_container("etcd-0")
+    monkeypatch.setattr(_shutdown, "time", Namespace(time=lambda: time.time() + step, monotonic=time.monotonic))
+    _shutdown._mark_interrupted(tmp_path / "interrupted")
+    assert _shutdown._should_resume(service, (tmp_path / "interrupted").stat().st_mtime - _shutdown._TOGETHER_SECONDS)
 
 
 async def test_admin_rewrites_the_kubeconfigs_after_a_renewal(tmp_path: Path, monkeypatch) -> None:

@@ -14,7 +14,7 @@ from minik8s.cluster.providers.compose._containers import SERVICE
 from tests.waiting import eventually_async
 
 
-@pytest.mark.parametrize(("days", "restarted"), [(300, []), (9 * 365, ["apiserver-0", "node-3"])])
+@pytest.mark.parametrize(("days", "restarted"), [(300, []), (9 * 365, ["apiserver-0", "apiserver-0", "node-3"])])
 async def test_certificates_are_renewed_and_only_a_renewed_ca_restarts_services(tmp_path, monkeypatch, days, restarted):
     monkeypatch.setenv("MK8S_ADDED_NODES", "node-3=10.98.0.33")
     assert pki.main([f"--folder={tmp_path}", "--apiserver=apiserver-0=10.98.0.20"]) == 0
@@ -36,16 +36,18 @@ async def test_certificates_are_renewed_and_only_a_renewed_ca_restarts_services(
     monkeypatch.setattr(_renewal, "services", lambda *_: entries)
     monkeypatch.setattr(_renewal, "FOLDER", tmp_path)
     monkeypatch.setattr(_renewal.clocksteps, "PERIOD", 0.01)
+    monkeypatch.setattr(_renewal, "_RETRY_SECONDS", 0.01)
+    api.restart.side_effect = [OSError("the first attempt is interrupted"), None, None]
     later = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
     monkeypatch.setattr(certificates, "_now", lambda: later)
 
     os.utime(tmp_path / _renewal.ARGUMENTS, (0, 0))
-    renewing = asyncio.create_task(_renewal.run())
+    renewing = asyncio.create_task(_renewal.run(tmp_path / "unfinished"))
     try:
-        await eventually_async(lambda: api.close.called, "a check")
+        await eventually_async(lambda: api.close.called and not (tmp_path / "unfinished").exists(), "a check")
     finally:
         renewing.cancel()
     assert certificate.read_bytes() != before
-    [removal] = api.remove_container.call_args_list
+    removal = api.remove_container.call_args
     assert removal.args[0]["HostConfig"]["Binds"] == ["keys:/pki", *(f"{n}:/pki/components/{n}" for n in names)]
     assert [call.args[0] for call in api.restart.call_args_list] == restarted
