@@ -62,7 +62,17 @@ _LOCAL = _files(
     "--experimental-mounter-path --flex-volume-plugin-dir --image-credential-provider-bin-dir --image-dir "
     "--lock-file --machine-id-file --resolv-conf --volume-plugin-dir --wal-dir"
 )
-PATH_FLAGS = _COPIED.keys() | _LOCAL.keys()
+_SIGNERS = ("", "-kube-apiserver-client", "-kubelet-client", "-kubelet-serving", "-legacy-unknown")
+#: The credentials and data directories, which the cluster normally chooses itself.
+_MANAGED = _files(
+    "--client-ca-file --client-crl-file --data-dir --etcd-cluster-id-file --kubeconfig --kubelet-certificate-authority "
+    "--kubelet-client-certificate --kubelet-client-key --peer-ca-file --peer-cert-file --peer-crl-file --peer-key-file "
+    "--peer-trusted-ca-file --proxy-client-cert-file --proxy-client-key-file --requestheader-client-ca-file --root-dir "
+    "--service-account-key-file --service-account-private-key-file --service-account-signing-key-file "
+    "--tls-cert-file --tls-private-key-file --trusted-ca-file "
+    + " ".join(f"--cluster-signing{signer}-{part}-file" for signer in _SIGNERS for part in ("cert", "key"))
+)
+PATH_FLAGS = _COPIED.keys() | _LOCAL.keys() | _MANAGED.keys()
 #: Without these files a component does not start.
 _REQUIRED = (_COPIED.keys() - {"--pod-manifest-path"}) | {"--resolv-conf"}
 

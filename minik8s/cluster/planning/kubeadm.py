@@ -1,10 +1,9 @@
 """Derives this layout's processes and credentials from those of an ordinary cluster, as pure functions."""
 
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from minik8s.cluster.planning import addonpods, overrides
+from minik8s.cluster.planning import addonpods, flagfiles, overrides
 from minik8s.cluster.planning import plan as ordinary
 from minik8s.cluster.planning.parts import Plan, Process, Request
 from minik8s.cluster.planning.upstream import plan as upstream
@@ -15,7 +14,6 @@ from minik8s.cluster.state.spec import Spec
 API_PORT = 6443
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 _IN_PODS = ("etcd", "apiserver", "scheduler", "controllers", "proxy")
-_NAMES_A_FILE = re.compile(r"--(.*-)?(file|config|path|dir)=/.*")
 #: Flags that upstream's components get more than once, and whose values add up.
 _LISTS = ("enable-admission-plugins", "feature-gates", "runtime-config")
 
@@ -50,7 +48,7 @@ def file_flags(spec: Spec) -> Iterator[tuple[str, str]]:
     """Yield each component that would run in a pod, with each of its flags that names a file of the machine."""
     for component, arguments in spec.settings.get("flags", {}).items():
         if component in _IN_PODS:
-            yield from ((component, flag) for flag in arguments if _NAMES_A_FILE.fullmatch(flag))
+            yield from ((component, flag) for flag in arguments if flag.partition("=/")[0] in flagfiles.PATH_FLAGS)
 
 
 def api_url(spec: Spec) -> str:
