@@ -53,6 +53,8 @@ class EncryptedStore(Store):
         self._configure(sealed)
         self._file = ""
         self._loaded_content = b""
+        #: The object over which an edit was last refused. Trying it first spares each retry a scan of the store.
+        self._refused_key = ""
         self._reload_task: asyncio.Task[None] | None = None
 
     @classmethod
@@ -156,8 +158,10 @@ class EncryptedStore(Store):
         try:
             configuration = read(self._file)
             await self._require_readable(configuration)
-        except (ValueError, StatusError) as error:
+        except ValueError as error:
             return str(error)
+        except StatusError as error:  # the store's failure says nothing about the file
+            log.warning("cannot check the edited encryption configuration: %s", error)
         finally:
             for plugin in (plugin for keys in configuration for plugin in keys.plugins):
                 await plugin.close()
@@ -166,13 +170,25 @@ class EncryptedStore(Store):
     async def _require_readable(self, configuration: Sequence[ResourceKeys]) -> None:
         """Raise ValueError for a stored value that this server can read, but could not with ``configuration``."""
         encrypted = Store(self.client, self.prefix)
+        if self._refused_key and (item := await encrypted.get(self._refused_key)):
+            await self._require_item_readable(configuration, item)
         start = ""
         while items := (await encrypted.range("", start=start, limit=_SCAN_PAGE)).items:
             for item in items:
-                stored = (item.key, self.full(item.key), item.value)
-                if not await _is_readable(configuration, *stored) and await _is_readable(self._configuration, *stored):
-                    raise ValueError(f"no provider in {self._file} can read {self.full(item.key).decode()}")
+                await self._require_item_readable(configuration, item)
             start = f"{items[-1].key}\0"
+
+    async def _require_item_readable(self, configuration: Sequence[ResourceKeys], item: KeyValue) -> None:
+        stored = (item.key, self.full(item.key), item.value)
+        try:
+            is_lost = not await _is_readable(configuration, *stored) and await _is_readable(
+                self._configuration, *stored
+            )
+        except StatusError as error:  # of a KMS plugin
+            raise ValueError(str(error)) from None
+        if is_lost:
+            self._refused_key = item.key
+            raise ValueError(f"no provider in {self._file} can read {self.full(item.key).decode()}")
 
     def start_reloading(self, file: str) -> None:
         """Start reloading the configuration file when it changes. A version is ignored while it is invalid, has
