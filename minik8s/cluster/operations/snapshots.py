@@ -37,6 +37,8 @@ _ROOT = "/registry/"
 #: The first key after all that start with ``_ROOT``.
 _ROOT_END = "/registry0"
 _NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
+#: Beside the snapshots: their names, oldest first.
+_ORDER = "order"
 #: Leases of the API servers and of the cluster's components, and the workers' copy of the settings.
 _NEVER_RESTORED = (
     "masterleases/",
@@ -335,11 +337,21 @@ def names(home: Home) -> list[str]:
     return sorted(path.stem for path in (home.path / "snapshots").glob("*.json"))
 
 
+def _oldest_first(home: Home) -> list[str]:
+    """Return the snapshots' names in the order of saving. Only those of earlier releases are ordered by date."""
+    order = home.path / "snapshots" / _ORDER
+    recorded = order.read_text(errors="replace").split() if order.exists() else []
+    rank = {name: index for index, name in enumerate(recorded)}
+    return sorted(names(home), key=lambda name: (rank.get(name, -1), order.with_name(f"{name}.json").stat().st_mtime))
+
+
 def save(home: Home, name: str, snapshot: Snapshot) -> None:
     path = file(home, name)
     path.parent.mkdir(mode=0o700, exist_ok=True)
     content = orjson.dumps({key: _encoded(value) for key, value in snapshot.items()})
     statefile.write(path, content, durable=not home.temporary)
+    order = [*(other for other in _oldest_first(home) if other != name), name]
+    statefile.write(path.with_name(_ORDER), "\n".join(order).encode(), durable=not home.temporary)
     if not home.temporary:
         statefile.sync(home.path)
 

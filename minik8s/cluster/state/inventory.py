@@ -60,7 +60,7 @@ PATHS = {
         Kind.RUNTIME: "containerd",
     },
     "etcd": {Kind.LOCAL: "*"},
-    "snapshots": {Kind.LOCAL: "scheduled-*-????????T????Z.json", Kind.CONFIG: "*.json"},
+    "snapshots": {Kind.LOCAL: "scheduled-*-????????T????Z.json", Kind.CONFIG: "*.json order"},
     "compose-volumes": {Kind.VOLUME: "*"},
     "nodefs": {Kind.VOLUME: "*"},
     "nodes": {Kind.FOLDER: "*"},

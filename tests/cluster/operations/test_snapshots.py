@@ -126,6 +126,8 @@ def test_the_last_scheduled_snapshots_survive_a_clock_that_goes_back_and_a_full_
         os.utime(snapshotschedule.taken(home)[number], (0, 1000 - number))
     assert repair._newest_snapshot(home).startswith("scheduled-00003-")
     snapshots.save(home, "scheduled-by-me", objects)
+    os.utime(snapshots.file(home, "scheduled-by-me"), (0, 0))
+    assert repair._newest_snapshot(home) == "scheduled-by-me"
     _scheduledsnapshot.save(home, objects)
 
     monkeypatch.setattr(diskspace, "containing", lambda path: diskspace.Disk(path, 10**9, 10**7, True))
