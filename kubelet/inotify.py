@@ -5,6 +5,8 @@ import ctypes
 import os
 from pathlib import Path
 
+from minik8s.componentbase import wait
+
 _NONBLOCK = os.O_NONBLOCK
 _CLOEXEC = os.O_CLOEXEC
 _MODIFY = 0x2
@@ -41,11 +43,7 @@ class Watcher:
         self._changed.set()
 
     async def wait(self, timeout: float) -> None:
-        try:
-            async with asyncio.timeout(timeout):
-                await self._changed.wait()
-        except TimeoutError:
-            pass
+        await wait.for_event(self._changed, timeout)
         self._changed.clear()
 
     def close(self) -> None:

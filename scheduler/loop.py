@@ -13,6 +13,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from minik8s.apimachinery import v1
+from minik8s.componentbase import wait
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, EventRecorder, TransportError
@@ -113,11 +114,7 @@ class SchedulingLoop:
         deadline = self._queue.next_deadline()
         timeout = None if deadline is None else max(deadline - current_world().monotonic(), 0)
         self._ready.clear()
-        try:
-            async with asyncio.timeout(timeout):
-                await self._ready.wait()
-        except TimeoutError:
-            pass
+        await wait.for_event(self._ready, timeout)
 
     def _start_write(self, write: Coroutine[Any, Any, None]) -> None:
         with tracehooks.continued():  # the task stays in this cycle's trace, if there is one

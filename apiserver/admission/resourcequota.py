@@ -21,6 +21,7 @@ from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.storage.store import RevisionConflict
+from minik8s.componentbase import wait
 from minik8s.componentbase.world import current_world
 
 _ZERO = Quantity(0)
@@ -86,7 +87,7 @@ class ResourceQuota(Plugin):
         if queue is not None:
             queue.append(waiter)
             try:
-                await asyncio.wait_for(waiter.done, _TIMEOUT_SECONDS)
+                await wait.within(waiter.done, _TIMEOUT_SECONDS)
             except TimeoutError:
                 raise errors.internal("resource quota evaluation timed out") from None
             return

@@ -24,6 +24,7 @@ from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE
 from minik8s.apiserver.webhooks.client import CallFailed, read, trust
 from minik8s.apiserver.webhooks.services import find, resolve
+from minik8s.componentbase import wait
 from minik8s.componentbase.auth import servercerts
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.net import httpstream
@@ -131,9 +132,7 @@ class Provider:
                 log.exception("APIService %s", self.name)  # keep checking, whatever the server returned
                 failures += 1
             seconds = _RETRY.delay(failures) if failures else _CHECK_SECONDS
-            with suppress(TimeoutError):
-                async with asyncio.timeout(seconds):
-                    await self._recheck.wait()
+            await wait.for_event(self._recheck, seconds)
 
     async def _availability(self) -> Object:
         reference = self._spec["service"]

@@ -1,7 +1,6 @@
 """One client's HTTP/2 connection: starts a task for each request, limits what the client may cost, and says goodbye."""
 
 import asyncio
-import contextlib
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
@@ -14,6 +13,7 @@ from uvicorn.server import ServerState
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.http2._fields import BadRequest, Malformed, RequestHead, check_trailers
 from minik8s.apiserver.http2.exchange import Exchange, ExchangeConnection
+from minik8s.componentbase import wait
 from minik8s.componentbase.http2 import frames
 from minik8s.componentbase.http2.connection import Stream
 from minik8s.componentbase.http2.frames import ErrorCode, StreamFailed
@@ -242,7 +242,5 @@ class Http2Connection(ExchangeConnection):
         await self._drained.wait()
         self._send_outgoing()
         await relay.flush(self._transport)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_LINGER_SECONDS):
-                await self._lost.wait()
+        await wait.for_event(self._lost, _LINGER_SECONDS)
         self.close()

@@ -27,6 +27,7 @@ from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
 from minik8s.apiserver.poststarthooks import _noderoutes, flowcontrol
 from minik8s.apiserver.registry.kinds.service_families import family_of
+from minik8s.componentbase import wait
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.componentbase.world import current_world
 from minik8s.etcd_raft.client import EtcdError
@@ -48,7 +49,7 @@ async def run(context: Context) -> None:
     await context.cacher.ready.wait()
     authentication_info = _ClusterAuthenticationInfo(context)
     retries = RetryLog(log)
-    while True:
+    async for _ in wait.AsyncAttempts(None, _RETRY_SECONDS):
         try:
             await _ensure_default_classes(context)
             await _ensure_namespaces(context)
@@ -62,7 +63,6 @@ async def run(context: Context) -> None:
             break
         except (StatusError, EtcdError) as error:
             retries.failed("cannot create the default objects yet", error, logging.WARNING)
-            await asyncio.sleep(_RETRY_SECONDS)
     if context.custom is not None:
         await context.custom.settled()
     context.informed.set()

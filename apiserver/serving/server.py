@@ -8,7 +8,6 @@ This uses undocumented attributes of uvicorn; ``tests/apiserver/test_uvicorn_hoo
 """
 
 import asyncio
-import contextlib
 import logging
 import socket
 import ssl
@@ -26,6 +25,7 @@ from minik8s.apiserver.encoding.pieces import BYTES_PER_TURN, Pieces
 from minik8s.apiserver.http2.connection import Http2Connection, Http2Settings
 from minik8s.apiserver.serving._acceptor import Acceptor
 from minik8s.apiserver.timeslice import next_turn
+from minik8s.componentbase import wait
 from minik8s.componentbase.net import connection, relay
 from minik8s.componentbase.options import TlsOptions
 from minik8s.componentbase.world import current_world
@@ -218,9 +218,7 @@ class Server(connection.Server):
         """Drop slow clients until stopped. uvicorn's own loop wakes ten times a second."""
         while not self._stop.is_set():
             self._drop_overdue()
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(HEAD_CHECK_SECONDS):
-                    await self._stop.wait()
+            await wait.for_event(self._stop, HEAD_CHECK_SECONDS)
 
     def _drop_overdue(self) -> None:
         """Abort connections whose request head is overdue, so that slow clients cannot hold them forever."""

@@ -27,6 +27,7 @@ from minik8s.apiserver.tracing.buffer import TraceBuffer
 from minik8s.apiserver.tracing.documents import Settings
 from minik8s.apiserver.tracing.filters import Sampler
 from minik8s.apiserver.tracing.propagation import CONTEXT_KEY, Propagation
+from minik8s.componentbase import wait
 from minik8s.componentbase.tracing import otlp, tracehooks
 from minik8s.componentbase.tracing.spans import Document
 from minik8s.etcd_raft.client import EtcdError
@@ -202,9 +203,7 @@ class Tracer:
         """Write new spans to the store, for the other API servers. When idle, reload the tracing setting."""
         tracehooks.current.set(None)
         while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_RECHECK_SECONDS):
-                    await self._has_unshared.wait()
+            await wait.for_event(self._has_unshared, _RECHECK_SECONDS)
             await asyncio.sleep(_SHARE_SECONDS)
             try:
                 await (self._put_spans() if self._has_unshared.is_set() else self._recheck())

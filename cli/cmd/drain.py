@@ -13,6 +13,7 @@ from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session, concurrent, with_timeout
+from minik8s.componentbase import wait
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
@@ -210,7 +211,7 @@ async def _evict(session: Session, options: DrainOptions, pod: Object, say: _Pri
     if dry_run == "client" or not options.disable_eviction:
         say(f"evicting pod {item.namespace}/{item.name}{writer.SUFFIXES[dry_run]}")
 
-    while True:
+    async for _ in wait.AsyncAttempts(None, 5, session.client.sleep):
         try:
             if options.disable_eviction:
                 await writer.delete(session, options, item)
@@ -224,7 +225,6 @@ async def _evict(session: Session, options: DrainOptions, pod: Object, say: _Pri
                 raise
             # A disruption budget blocks the eviction. kubectl retries after the same delay.
             say(f"error when evicting pods/{meta['name']!r} (will retry after 5s): {error.message}", file=sys.stderr)
-            await session.client.sleep(5)
     if dry_run == "none" and await _wait_for_pod(session, options, item, meta["uid"]):
         say(f"{item.label} {'deleted' if options.disable_eviction else 'evicted'}")
 

@@ -25,7 +25,7 @@ from minik8s.cli.table import deploy
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cli.util.session import Session, pretty_json
-from minik8s.componentbase import optional
+from minik8s.componentbase import optional, wait
 from minik8s.componentbase.formats.printable import printable
 from minik8s.componentbase.tracing import otlp
 from minik8s.componentbase.tracing.spans import Document, Span, new_trace_id
@@ -151,7 +151,9 @@ class _TracedApply:
         """
         began = time.monotonic()
         announced = False
-        while True:
+        async for _ in wait.AsyncAttempts(
+            None, lambda elapsed: min(max(0.2, elapsed / 20), 1.0), self._session.client.sleep
+        ):
             with contextlib.suppress(TransportError):  # an API server may be restarting
                 await self._renew()
                 await self._refresh(self.pending)
@@ -164,7 +166,6 @@ class _TracedApply:
             if waited > 3 and not announced:
                 announced = True
                 print(f"waiting for {_labels(self.pending)}; Ctrl-C shows the trace so far", file=sys.stderr)
-            await self._session.client.sleep(min(max(0.2, waited / 20), 1.0))
 
     async def _get(self, item: builder.Info) -> Object | None:
         try:

@@ -5,6 +5,7 @@ import enum
 import time
 
 from minik8s.cluster.deadline import Deadline
+from minik8s.componentbase import wait
 from minik8s.componentbase.net.httprequest import encode_head
 
 #: A forwarder accepts connections before it has a backend. A port that only ever accepts them is taken for a server of
@@ -32,7 +33,9 @@ async def wait_for_port(address: str, port: int, deadline: Deadline) -> Outcome:
     """
     attempts = 0
     since = time.monotonic()
-    while not deadline.expired:
+    async for _ in wait.AsyncAttempts(None):
+        if deadline.expired:
+            break
         outcome = await _probe(address, port, 2 + deadline.stalled / 4)  # a slow machine responds late
         if outcome is Outcome.REFUSED:
             attempts = 0
@@ -41,7 +44,6 @@ async def wait_for_port(address: str, port: int, deadline: Deadline) -> Outcome:
             attempts += _TIMEOUT_WEIGHT if outcome is Outcome.SILENT else 1
         if outcome is Outcome.REPLIED or (attempts >= _SILENT_ATTEMPTS and time.monotonic() - since > _SILENT_SECONDS):
             return outcome
-        await asyncio.sleep(0.05)
     return Outcome.REFUSED
 
 

@@ -3,7 +3,6 @@
 The counterpart of ``kubectl rollout status`` for several objects at once, with the diagnosis of ``mk8s why``.
 """
 
-import asyncio
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -13,6 +12,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
+from minik8s.componentbase.wait import AsyncAttempts
 from minik8s.componentbase.world import current_world
 from minik8s.diagnosis import containers, diagnose
 from minik8s.diagnosis import pods as pod_rules
@@ -105,13 +105,13 @@ class _Waiter:
 
     async def run(self) -> bool:
         """Return True once no workload is pending, or False after explaining why one will not start."""
-        began = time.monotonic()
-        inspected = began
-        while True:
+        inspected = time.monotonic()
+        # Poll less often the longer it takes: on a slow machine each request takes CPU from the pods.
+        async for _ in AsyncAttempts(None, lambda elapsed: min(max(0.05, elapsed / 20), 3.0)):
             try:
                 await self._refresh()
                 if not self._pending:
-                    return True
+                    break
                 if time.monotonic() - inspected > _POD_POLL_SECONDS or self._deadline.expired:
                     if not await self._inspect():
                         return False
@@ -120,8 +120,7 @@ class _Waiter:
                 is_permanent = isinstance(error, ApiError) and error.code < 500 and error.code != 429
                 if is_permanent or self._deadline.expired:
                     raise
-            # Poll less often the longer it takes: on a slow machine each request takes CPU from the pods.
-            await asyncio.sleep(min(max(0.05, (time.monotonic() - began) / 20), 3.0))
+        return True
 
     async def _refresh(self) -> None:
         for workload in list(self._pending):

@@ -1,7 +1,6 @@
 """The garbage collector: monitors every resource, decides on each affected object, and applies the decision."""
 
 import asyncio
-import contextlib
 import logging
 import math
 from collections import OrderedDict
@@ -9,6 +8,7 @@ from collections import OrderedDict
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import wait
 from minik8s.componentbase.backoff import Backoff
 from minik8s.controllers.garbagecollector import decision
 from minik8s.controllers.garbagecollector.decision import Decision, decide
@@ -91,8 +91,7 @@ class GarbageCollector(BaseController):
 
     async def _wait_for_rediscovery(self) -> None:
         """Wait until discovery should be refreshed: periodically, or soon after a CRD changes."""
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._crds_changed.wait(), _REDISCOVER)
+        if await wait.for_event(self._crds_changed, _REDISCOVER):
             await asyncio.sleep(_CRD_SETTLE_SECONDS)  # CRDs come in batches, and are established a moment later
         self._crds_changed.clear()
 

@@ -19,6 +19,7 @@ from typing import Any
 
 import lmdb
 
+from minik8s.componentbase import wait
 from minik8s.etcd_raft import environment
 from minik8s.etcd_raft._integrity import database_damage
 from minik8s.etcd_raft.mvcc import errors
@@ -399,7 +400,7 @@ class Member:
     async def _publish(self) -> None:
         """Publish this member's name and client URLs to the cluster, retrying until they are applied."""
         config = self.config
-        while True:
+        async for _ in wait.AsyncAttempts(None, self.node.tick_seconds):
             published = self.state.membership.members.get(self.id)
             urls = sorted(config.advertise_client_urls)
             if published is not None and published.name == config.name and list(published.clientURLs) == urls:
@@ -410,7 +411,6 @@ class Member:
                     await self.node.propose(Request(member_attributes=attributes))
             except errors.StoreError as error:
                 log.debug("could not publish member attributes yet: %s", error)
-            await asyncio.sleep(self.node.tick_seconds)
 
     async def _first_election(self) -> None:
         """At start-up, begin an election as soon as a quorum of voters is connected, without waiting for the election

@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
+from minik8s.componentbase import wait
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.host import system
 from minik8s.componentbase.retrylog import RetryLog
@@ -344,10 +345,8 @@ class Transport:
             with path.open("rb") as file:
                 while chunk := file.read(_CHUNK):
                     _write(writer, chunk)
-                    await asyncio.wait_for(writer.drain(), _CHUNK_SECONDS)
-            await asyncio.wait_for(
-                _read_frame(reader), _SNAPSHOT_ACK_SECONDS
-            )  # the peer acknowledges once it is on disk
+                    await wait.within(writer.drain(), _CHUNK_SECONDS)
+            await wait.within(_read_frame(reader), _SNAPSHOT_ACK_SECONDS)  # the peer acknowledges once it is on disk
         finally:
             writer.close()
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.apimachinery import v1
+from minik8s.componentbase import wait
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.cpus import assignment, checkpoint, cpuset
@@ -89,11 +90,7 @@ class CPUManager:
             self._changed.clear()
             self._release_ended_pods()
             await self._reconcile()
-            try:
-                async with asyncio.timeout(_PERIOD):
-                    await self._changed.wait()
-            except TimeoutError:
-                pass
+            await wait.for_event(self._changed, _PERIOD)
 
     async def _reconcile(self) -> None:
         running = self._cache.running()

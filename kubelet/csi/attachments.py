@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.csi.mountpoints import VolumeData
 from minik8s.kubelet.volumes.payload import VolumeError
@@ -46,10 +47,7 @@ class Attachments:
                         if status.get("attached"):
                             return status.get("attachmentMetadata") or {}
                         attach_error = (status.get("attachError") or {}).get("message", "")
-                    try:
-                        await asyncio.wait_for(updated.wait(), _POLL_SECONDS)
-                    except TimeoutError:
-                        pass
+                    await wait.for_event(updated, _POLL_SECONDS)
         except TimeoutError:
             raise VolumeError(attach_error or "timed out waiting for external-attacher to attach the volume") from None
 

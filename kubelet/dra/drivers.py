@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta, resourceclaims, v1
+from minik8s.componentbase import wait
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.plugins.handler import PluginInfo
@@ -87,26 +88,24 @@ class DeviceDrivers:
         await asyncio.sleep(WIPING_DELAY)
         selector = f"spec.nodeName={meta.name(self._node())},spec.driver={name}"
         retries = RetryLog(log, self._slices.client.config.server)
-        while True:
+        async for _ in wait.AsyncAttempts(None, _RETRY):
             try:
                 await self._slices.delete_collection(field_selector=selector)
                 break
             except (ApiError, TransportError) as error:
                 retries.failed(f"cannot delete the ResourceSlices of {name}", error)
-                await asyncio.sleep(_RETRY)
         log.info("deleted the ResourceSlices of unavailable driver %s", name)
         self._wipes.pop(name, None)
 
     async def wipe_unregistered(self) -> None:
         """Schedule the deletion of this node's ResourceSlices of unregistered drivers. Call at start-up."""
         retries = RetryLog(log, self._slices.client.config.server)
-        while True:
+        async for _ in wait.AsyncAttempts(None, _RETRY):
             try:
                 slices = await self._slices.list(field_selector=f"spec.nodeName={meta.name(self._node())}")
                 break
             except (ApiError, TransportError) as error:
                 retries.failed("cannot list ResourceSlices", error)
-                await asyncio.sleep(_RETRY)
         for name in {slice_["spec"]["driver"] for slice_ in slices["items"]} - self._registered.keys():
             self._wipe_soon(name)
 

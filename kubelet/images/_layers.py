@@ -80,7 +80,7 @@ class LayerStore:
         self.directory.mkdir(mode=0o700, exist_ok=True)
         lock = open_lock(self._root / "blobs" / f"{name}.lock")
         try:
-            async for _ in wait.AsyncAttempts(None, _LOCK_SECONDS, asyncio.sleep):
+            async for _ in wait.AsyncAttempts(None, _LOCK_SECONDS):
                 with suppress(BlockingIOError):
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     break

@@ -4,12 +4,12 @@ A kubelet may read only its own Node. Upstream leaves the others to the network 
 """
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery import hollow, v1
 from minik8s.apimachinery.release import BUILD
+from minik8s.componentbase import wait
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import ApiError, Client, Config, Informer, ResourceClient, TransportError
 from minik8s.kubeclient.informer import without_managed_fields
@@ -79,9 +79,7 @@ class RouteSyncer:
     async def _sync_forever(self, nodes: Informer[v1.Node]) -> None:
         await self._changed.wait()
         while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_RESYNC_SECONDS):
-                    await self._changed.wait()
+            await wait.for_event(self._changed, _RESYNC_SECONDS)
             self._changed.clear()
             # While the other Nodes are unknown, pods still reach the outside, and the existing routes stay.
             known = (nodes if nodes.has_synced else self._own_node).list()

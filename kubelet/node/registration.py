@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Collection
 
 from minik8s.apimachinery import podnetworks, v1
 from minik8s.apimachinery.meta import ReadOnlyObject, annotations, labels, now_rfc3339
+from minik8s.componentbase import wait
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.retrylog import RetryLog, describe
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
@@ -260,11 +261,7 @@ class NodeRegistration:
         period = self._options.status_update_frequency
         retries = RetryLog(log, self._nodes.client.config.server)
         while True:
-            try:
-                async with asyncio.timeout(period):
-                    await self._state.update_requested.wait()
-            except TimeoutError:
-                pass
+            await wait.for_event(self._state.update_requested, period)
             self._state.update_requested.clear()
             try:
                 await self._update()

@@ -15,6 +15,7 @@ from typing import BinaryIO
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 
+from minik8s.componentbase import wait
 from minik8s.componentbase.host import diskspace, statefile, system
 from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.options import Options
@@ -69,7 +70,7 @@ class ArchiveLoader:
         assert process.stdin is not None
         chunks = request.stream()
         try:
-            while chunk := await asyncio.wait_for(anext(chunks, b""), _IDLE_TIMEOUT):
+            while chunk := await wait.within(anext(chunks, b""), _IDLE_TIMEOUT):
                 if copy:
                     copy.write(chunk)
                 if not process.stdin.is_closing():

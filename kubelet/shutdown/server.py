@@ -83,7 +83,7 @@ class ShutdownServer:
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, terminated.set)
         await terminated.wait()
         try:
-            await asyncio.wait_for(self._runtime.list_pod_sandbox(), _ENGINE_SECONDS)
+            await wait.within(self._runtime.list_pod_sandbox(), _ENGINE_SECONDS)
         except (RuntimeServiceError, TimeoutError):
             log.warning("the runtime does not answer: exiting without stopping the pods")
         else:

@@ -24,7 +24,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from minik8s.componentbase import logs, process
+from minik8s.componentbase import logs, process, wait
 from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.host import system
 from minik8s.componentbase.net import httpstream, keepalive
@@ -191,9 +191,7 @@ class _LoadBalancer:
             await asyncio.sleep(self._options.check_interval)
             return
         self._spares_needed.clear()
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(self._options.check_interval * _SPARE_INTERVALS):
-                await self._spares_needed.wait()
+        await wait.for_event(self._spares_needed, self._options.check_interval * _SPARE_INTERVALS)
         backend.ready_at = time.monotonic()  # the pause does not count towards the eviction of its clients
 
     def _set_ready(self, backend: _Backend, is_ready: bool) -> None:

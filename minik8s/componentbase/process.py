@@ -10,7 +10,7 @@ import signal
 from collections.abc import Coroutine
 from typing import Any
 
-from minik8s.componentbase import clock, clocksteps, debugging, heap, logs
+from minik8s.componentbase import clock, clocksteps, debugging, heap, logs, wait
 from minik8s.componentbase.host import system
 from minik8s.componentbase.world import MACHINE
 
@@ -62,13 +62,6 @@ async def first_failure(*work: Coroutine[Any, Any, Any]) -> None:
 
     An exception propagates unchanged. A normal return raises RuntimeError, because a control loop must not stop.
     """
-    tasks = [asyncio.ensure_future(coroutine) for coroutine in work]
-    try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in done:
-            task.result()
-        raise RuntimeError(f"{next(iter(done)).get_name()} ended unexpectedly")
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+    task = await wait.first(*work)
+    task.result()
+    raise RuntimeError(f"{task.get_name()} ended unexpectedly")

@@ -1,4 +1,4 @@
-"""Polls for a condition that has no event to wait for. Upstream: ``wait.PollUntilContextTimeout``.
+"""Waits for a condition, an event or a task. Upstream: ``wait.PollUntilContextTimeout``.
 
 Times are in seconds, and a ``timeout`` of None never expires. The caller says what did not happen::
 
@@ -7,8 +7,13 @@ Times are in seconds, and a ``timeout`` of None never expires. The caller says w
 """
 
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from typing import TypeVar
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from minik8s.componentbase.world import current_world
+
+if TYPE_CHECKING:
+    import asyncio  # short commands do without it
 
 _T = TypeVar("_T")
 _INTERVAL = 0.05
@@ -29,11 +34,23 @@ def attempts(timeout: float | None, interval: float = _INTERVAL) -> Iterator[Non
 class AsyncAttempts(AsyncIterator[None]):
     """Like :func:`attempts`, for ``async for``. A command passes its client's ``sleep``, which needs no event loop.
 
-    It is no generator, because leaving one early starts a task that closes it.
+    ``interval`` may be a function of the seconds so far. This is no generator, because leaving one early starts a task
+    that closes it.
     """
 
-    def __init__(self, timeout: float | None, interval: float, sleep: Callable[[float], Awaitable[None]]) -> None:
-        self._deadline = None if timeout is None else time.monotonic() + timeout
+    def __init__(
+        self,
+        timeout: float | None,
+        interval: float | Callable[[float], float] = _INTERVAL,
+        sleep: Callable[[float], Awaitable[None]] | None = None,
+    ) -> None:
+        if sleep is None:
+            import asyncio
+
+            sleep = asyncio.sleep
+        self._now = current_world().monotonic
+        self._began = self._now()
+        self._timeout = timeout
         self._interval = interval
         self._sleep = sleep
         self._has_begun = False
@@ -43,9 +60,10 @@ class AsyncAttempts(AsyncIterator[None]):
         if self._has_expired:
             raise StopAsyncIteration
         if self._has_begun:
-            await self._sleep(self._interval)
+            interval = self._interval
+            await self._sleep(interval(self._now() - self._began) if callable(interval) else interval)
         self._has_begun = True
-        self._has_expired = self._deadline is not None and time.monotonic() >= self._deadline
+        self._has_expired = self._timeout is not None and self._now() - self._began >= self._timeout
 
 
 def until(condition: Callable[[], _T], timeout: float | None, interval: float = _INTERVAL) -> _T | None:
@@ -60,7 +78,7 @@ async def until_async(
     condition: Callable[[], Awaitable[object] | bool], timeout: float | None, interval: float = _INTERVAL
 ) -> bool:
     """Return whether the condition became true in time. The timeout also cancels a condition that is a coroutine."""
-    import asyncio  # short commands do without it
+    import asyncio
 
     try:
         async with asyncio.timeout(timeout) as limit:
@@ -73,3 +91,36 @@ async def until_async(
         if not limit.expired():
             raise
         return False
+
+
+async def within(work: Awaitable[_T], timeout: float | None) -> _T:
+    """Return the result of ``work``, or cancel it and raise TimeoutError.
+
+    Unlike Python 3.11's ``asyncio.wait_for``, this never loses a cancellation that arrives together with the result.
+    """
+    import asyncio
+
+    async with asyncio.timeout(timeout):
+        return await work
+
+
+async def for_event(event: "asyncio.Event", timeout: float | None) -> bool:
+    """Return whether the event was set in time."""
+    try:
+        return await within(event.wait(), timeout)
+    except TimeoutError:
+        return False
+
+
+async def first(*work: Coroutine[Any, Any, _T]) -> "asyncio.Task[_T]":
+    """Run coroutines until one ends, cancel the others, and return its task. In a tie, the earlier argument wins."""
+    import asyncio
+
+    tasks = [asyncio.ensure_future(coroutine) for coroutine in work]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        return next(task for task in tasks if task in done)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)

@@ -10,6 +10,7 @@ from typing import Literal, NamedTuple
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import RESOURCES
+from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.discovery import ApiResource
 from minik8s.kubeclient.rest import APPLY_PATCH, JSON_PATCH, MERGE_PATCH
@@ -278,18 +279,19 @@ class User:
 
     async def _resource(self, target: Target) -> ApiResource:
         """Find the target's resource. A kind whose CRD exists is waited for, since it is served a moment later."""
-        deadline = time.monotonic() + _WEBHOOK_TIMEOUT
-        while not (resource := self._served(target)):
+        if resource := self._served(target):
+            return resource
+        async for _ in wait.AsyncAttempts(_WEBHOOK_TIMEOUT):
             await self._observer.recorder.catch_up()
-            if not self._is_defined(target) or time.monotonic() > deadline:
-                version_note = f" in {target.api_version}" if target.api_version else ""
-                raise StepRefused(
-                    f"the cluster has no kind {target.kind!r}{version_note}: add its CustomResourceDefinition with "
-                    "--setup"
-                )
-            await asyncio.sleep(0.05)
+            if not self._is_defined(target):
+                break
             await self._observer.discover()
-        return resource
+            if resource := self._served(target):
+                return resource
+        version_note = f" in {target.api_version}" if target.api_version else ""
+        raise StepRefused(
+            f"the cluster has no kind {target.kind!r}{version_note}: add its CustomResourceDefinition with --setup"
+        )
 
     def _served(self, target: Target) -> ApiResource | None:
         word, _, group = target.kind.lower().partition(".")

@@ -1,13 +1,13 @@
 """Performs the steps of a scenario. Each one acts, then waits until the workloads have settled."""
 
 import asyncio
-import contextlib
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import wait
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client, discovery
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ResourceClient
@@ -175,14 +175,11 @@ class Steps:
     async def _discover(self, api_version: str, kind: str) -> discovery.ApiResource:
         """Return the resource of a kind. One whose definition the scenario has created is waited for."""
         defined = any(resource.plural == "customresourcedefinitions" for resource, _ in self.changes.objects)
-        deadline = current_world().monotonic() + (self._timeout if defined else 0.0)
-        while True:
+        async for _ in wait.AsyncAttempts(self._timeout if defined else 0.0, 0.2):
             for resource in await retried(partial(discovery.served, self._client), self._timeout) or ():
                 if (resource.api_version, resource.kind) == (api_version, kind):
                     return resource
-            if current_world().monotonic() >= deadline:
-                raise ScenarioError(f"the cluster has no kind {kind} in {api_version}")
-            await asyncio.sleep(0.2)
+        raise ScenarioError(f"the cluster has no kind {kind} in {api_version}")
 
     async def _churn(self, step: model.Churn) -> None:
         group = self._groups[step.name]
@@ -338,9 +335,7 @@ class Steps:
                 deadline = current_world().monotonic() + self._timeout
             elif current_world().monotonic() >= deadline:
                 raise ScenarioError(f"{done} of {total} {what}, and no progress for {self._timeout:g}s{self._cause()}")
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(deadline - current_world().monotonic()):
-                    await changed.wait()
+            await wait.for_event(changed, deadline - current_world().monotonic())
             await asyncio.sleep(_CHECK_SECONDS)
 
     def _cause(self) -> str:

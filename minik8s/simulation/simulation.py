@@ -242,8 +242,7 @@ class Simulation:
         for member in members:
             member.on_start = restarted.set
         while True:
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(restarted.wait(), _VERIFY_SECONDS)
+            await wait.for_event(restarted, _VERIFY_SECONDS)
             restarted.clear()
             await self._durability.verify()
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import v1
+from minik8s.componentbase import wait
 from minik8s.componentbase.flags import flag
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Connecting, Logging
@@ -92,13 +93,12 @@ class _NodeFollower:
 async def _await_runtime(runtime: Connection) -> None:
     log.info("waiting for containerd at %s", runtime.path)
     retries = RetryLog(log, str(runtime.path))
-    while True:
+    async for _ in wait.AsyncAttempts(None, 0.1):
         try:
             await runtime.call(pb.ListPodSandboxRequest())
             return
         except RuntimeServiceError as error:
             retries.failed("waiting for containerd", error, logging.DEBUG)
-        await asyncio.sleep(0.1)
 
 
 async def run(options: Options) -> None:

@@ -7,8 +7,8 @@ import asyncio
 import signal
 import time
 from collections import defaultdict
-from contextlib import suppress
 
+from minik8s.componentbase import wait
 from minik8s.kubelet.cri.api import ContainerStatus
 
 #: The engine's events that explain a SIGKILL. ``kill`` means that a client of the engine has sent a signal.
@@ -40,7 +40,6 @@ class OomKills:
             return
         age = time.time() - status.finished_at / 1e9
         if abs(age) < _LATE_SECONDS:  # negative if the clock was set back
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._explained[status.id].wait(), _LATE_SECONDS)
+            await wait.for_event(self._explained[status.id], _LATE_SECONDS)
         if status.id in self._killed:
             status.reason = "OOMKilled"

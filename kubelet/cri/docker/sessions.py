@@ -9,6 +9,7 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
+from minik8s.componentbase import wait
 from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.net import relay
 from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
@@ -106,11 +107,10 @@ class DockerSession:
 async def _started_exec(engine: Engine, exec_id: str) -> dict[str, Any]:
     """Inspect an exec, waiting up to ten seconds for its process: the engine answers ``start`` before it has one."""
     state: dict[str, Any] = {}
-    for _ in range(200):
+    async for _ in wait.AsyncAttempts(10):
         state = await engine.call("exec_inspect", exec_id)
         if state["Pid"] or state["ExitCode"] is not None:
             break
-        await asyncio.sleep(0.05)
     else:
         logger.warning("exec %s has no process after ten seconds; if it starts later, it is not killed", exec_id[:12])
     return state
@@ -126,16 +126,16 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
     async def resize(width: int, height: int) -> None:
         await engine.call("exec_resize", exec_id, height=height, width=width)
 
-    async def wait() -> int:
-        while True:
+    async def exit_code() -> int:
+        async for _ in wait.AsyncAttempts(None):  # its output has ended already, so a pause is rare
             state = await engine.call("exec_inspect", exec_id)
             if not state["Running"]:
-                return state["ExitCode"]
-            await asyncio.sleep(0.05)  # its output has ended already, so this is rare and short
+                break
+        return state["ExitCode"]
 
     async def warn_unless_ended(error: OSError) -> None:
         try:
-            await asyncio.wait_for(wait(), _EXIT_NOTICE_SECONDS)
+            await wait.within(exit_code(), _EXIT_NOTICE_SECONDS)
         except NotFound:
             return
         except TimeoutError:
@@ -162,7 +162,7 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
     async def is_running() -> bool:
         return bool((await engine.call("exec_inspect", exec_id))["Running"])
 
-    return DockerSession(stream, tty=tty, resize=resize, wait=wait, kill=kill, is_running=is_running)
+    return DockerSession(stream, tty=tty, resize=resize, wait=exit_code, kill=kill, is_running=is_running)
 
 
 async def attach(

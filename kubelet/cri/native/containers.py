@@ -16,6 +16,7 @@ import socket
 import time
 from typing import Any
 
+from minik8s.componentbase import wait
 from minik8s.kubelet import trees
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, NotFound, RuntimeServiceError
@@ -256,7 +257,7 @@ class Containers:
     async def _await_shim_exit(self, record: ContainerRecord) -> None:
         connection = self._shims.get(record.id)
         if connection is not None:
-            await asyncio.wait_for(connection.ended.wait(), _KILL_SECONDS)
+            await wait.within(connection.ended.wait(), _KILL_SECONDS)
 
     async def stop(self, container_id: str, timeout: float) -> None:
         record = self._node.records.containers.get(container_id)
@@ -268,7 +269,7 @@ class Containers:
         if timeout > 0:
             try:
                 await connection.request("signal", number=signal_number(record.stop_signal))
-                await asyncio.wait_for(connection.ended.wait(), timeout)
+                await wait.within(connection.ended.wait(), timeout)
                 return
             except (TimeoutError, ShimGone):
                 pass
@@ -282,10 +283,8 @@ class Containers:
             await connection.request("signal", number=int(signal.SIGKILL), all=True)
         except ShimGone:  # it is exiting already
             pass
-        try:
-            await asyncio.wait_for(connection.ended.wait(), _KILL_SECONDS)
-        except TimeoutError:
-            raise RuntimeServiceError(f"container {record.id[:12]} is still running after SIGKILL") from None
+        if not await wait.for_event(connection.ended, _KILL_SECONDS):
+            raise RuntimeServiceError(f"container {record.id[:12]} is still running after SIGKILL")
 
     async def remove(self, container_id: str) -> None:
         record = self._node.records.containers.get(container_id)

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from minik8s.componentbase import wait
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.shim import wire
 
@@ -109,7 +110,7 @@ class ShimConnection:
         self._pending[request_id] = response
         try:
             wire.send(self._socket, {"id": request_id, "op": op, **arguments}, fds)
-            message, received = await asyncio.wait_for(response, _TIMEOUT_SECONDS)
+            message, received = await wait.within(response, _TIMEOUT_SECONDS)
         except TimeoutError:
             raise RuntimeServiceError(f"the container's shim did not answer {op!r} in time") from None
         except OSError as error:

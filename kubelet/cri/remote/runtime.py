@@ -12,6 +12,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase import wait
 from minik8s.componentbase.linux import cgroups, syscalls
 from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import sysctls
@@ -350,9 +351,7 @@ class RemoteRuntime:
             ended = asyncio.Event()
             asyncio.get_running_loop().add_reader(process, ended.set)
             try:
-                await asyncio.wait_for(ended.wait(), seconds)
-            except TimeoutError:
-                pass
+                await wait.for_event(ended, seconds)
             finally:
                 asyncio.get_running_loop().remove_reader(process)
         finally:

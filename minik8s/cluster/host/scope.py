@@ -18,6 +18,7 @@ from pathlib import Path
 
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
+from minik8s.componentbase import wait
 from minik8s.componentbase.linux.privileges import outer_user
 
 #: Exists where systemd is the init system (sd_booted(3)).
@@ -167,12 +168,13 @@ class Move:
         if call.returncode:
             return False
         deadline = time.monotonic() + _TIMEOUT
-        while not self._has_arrived():
-            if not pidfile.start_time(self._pid) or time.monotonic() > deadline or self._job_failed(deadline):
-                self._error = f"systemd did not start {self._scope}"
-                return False
-            time.sleep(0.005)
-        return True
+        for _ in wait.attempts(_TIMEOUT, 0.005):
+            if self._has_arrived():
+                return True
+            if not pidfile.start_time(self._pid) or self._job_failed(deadline):
+                break
+        self._error = f"systemd did not start {self._scope}"
+        return False
 
     def _job_failed(self, deadline: float) -> bool:
         """Return whether the scope failed to start, judged by systemd having removed its unit. Always False in the
@@ -212,7 +214,9 @@ def _hold_session(home: Home) -> None:
     release_session(home)
     # The shell exits at once, so this process has no child to reap.
     script = "sleep 2147483647 </dev/null >/dev/null 2>&1 & echo $!"
-    started = subprocess.run(["sh", "-c", script], stdout=subprocess.PIPE, cwd="/", start_new_session=True, check=True)
+    started = subprocess.run(
+        ["sh", "-c", script], stdout=subprocess.PIPE, cwd="/", start_new_session=True, check=True, timeout=_TIMEOUT
+    )
     pid = int(started.stdout)
     record = pidfile.Record(pid, pidfile.start_time(pid))
     try:

@@ -11,7 +11,6 @@ import asyncio
 import datetime
 import json
 import logging
-import time
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -27,7 +26,7 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.plan import api_sans
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
-from minik8s.componentbase import clocksteps
+from minik8s.componentbase import clocksteps, wait
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.flags import flag
@@ -190,9 +189,8 @@ async def _renew(home: Home) -> None:
             is_current = False
         if is_current:
             delays = _RENEW_RETRY.delays()
-        due = time.monotonic() + (pause if is_current else min(pause, next(delays)))
-        while time.monotonic() < due and not steps.has_stepped():
-            await asyncio.sleep(min(pause, clocksteps.PERIOD))
+        delay = pause if is_current else min(pause, next(delays))
+        await wait.until_async(steps.has_stepped, delay, clocksteps.PERIOD)
 
 
 async def renew_certificates(home: Home, now: datetime.datetime) -> bool:

@@ -2,7 +2,6 @@
 configuration.
 """
 
-import asyncio
 import contextlib
 import itertools
 from collections.abc import AsyncIterator
@@ -30,6 +29,7 @@ from minik8s.cluster.machines.tokens import read_network_config, read_workers_se
 from minik8s.cluster.planning import joined, machine
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SLOTS, JoinedSettings, Spec, others
+from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 _TIMEOUT = 30.0
@@ -227,12 +227,11 @@ async def _register_node(client: Client, node: str, annotations: dict[str, str])
         if not error.already_exists:
             raise
         await nodes.patch(node, body)
-    try:
-        async with asyncio.timeout(_TIMEOUT):
-            while not (pod_cidr := podnetworks.claimed(await nodes.get(node))):
-                await asyncio.sleep(0.05)
-    except TimeoutError:
-        raise ClusterError(f"node {node} was not allocated a pod CIDR") from None
+    async for _ in wait.AsyncAttempts(_TIMEOUT):
+        if pod_cidr := podnetworks.claimed(await nodes.get(node)):
+            break
+    else:
+        raise ClusterError(f"node {node} was not allocated a pod CIDR")
     return pod_cidr
 
 

@@ -5,7 +5,6 @@ The requests come from the host's plan; a control plane signs the same ones dire
 never leave the host.
 """
 
-import asyncio
 import base64
 import datetime
 from pathlib import Path
@@ -18,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import general_name, name_of
 from minik8s.cluster.planning.parts import Request
+from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile
 
 if TYPE_CHECKING:
@@ -73,15 +73,14 @@ async def request_certificate(client: "Client", request: Request, pki: Path, val
     requests = client.resource(_API, "certificatesigningrequests")
     created = await requests.create({"metadata": {"generateName": "node-csr-"}, "spec": spec})
     name = created["metadata"]["name"]
-    try:
-        async with asyncio.timeout(_TIMEOUT):
-            while not (certificate := _issued_certificate(await requests.get(name))):
-                await asyncio.sleep(0.1)
-    except TimeoutError:
+    async for _ in wait.AsyncAttempts(_TIMEOUT, 0.1):
+        if certificate := _issued_certificate(await requests.get(name)):
+            break
+    else:
         raise ClusterError(
             f"CSR {name} for {request.common_name} was not approved: "
             f"if it is correct, run mk8s certificate approve {name}, and join again"
-        ) from None
+        )
     key_format = serialization.PrivateFormat.TraditionalOpenSSL
     encoded_key = key.private_bytes(serialization.Encoding.PEM, key_format, serialization.NoEncryption())
     statefile.write(pki / f"{request.name}.key", encoded_key)

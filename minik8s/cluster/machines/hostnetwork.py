@@ -92,9 +92,7 @@ class HostNetwork:
                 await self._sync(Spec.load(self._home))
             except (ClusterError, ApiError, TransportError, OSError) as error:
                 self._report([str(error) or type(error).__name__])
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_POLL_PERIOD):
-                    await self._changed.wait()
+            await wait.for_event(self._changed, _POLL_PERIOD)
 
     def _report(self, problems: list[str]) -> None:
         if problems != self._problems:

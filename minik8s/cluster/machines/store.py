@@ -12,6 +12,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.overrides import member_peer_url
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 _TIMEOUT = 60.0
@@ -93,16 +94,13 @@ async def add(home: Home, store_url: str, peer_url: str) -> str:
 async def promote(home: Home, store_url: str, peer_url: str) -> int:
     """Promote the learner at ``peer_url`` once it has caught up. Return the number of voting members."""
     async with client(home, store_url) as store:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_TIMEOUT):
-                while True:
-                    with contextlib.suppress(ApiError, TransportError):
-                        members = await _list_members(store)
-                        [learner] = [member for member in members if member["peerURLs"] == [peer_url]]
-                        if not learner.get("isLearner"):
-                            return sum(not member.get("isLearner") for member in members)
-                        await _member_call(store, "promote", ID=learner["ID"])
-                    await asyncio.sleep(0.2)
+        async for _ in wait.AsyncAttempts(_TIMEOUT, 0.2):
+            with contextlib.suppress(ApiError, TransportError):
+                members = await _list_members(store)
+                [learner] = [member for member in members if member["peerURLs"] == [peer_url]]
+                if not learner.get("isLearner"):
+                    return sum(not member.get("isLearner") for member in members)
+                await _member_call(store, "promote", ID=learner["ID"])
     raise ClusterError("the store's new member does not catch up with the others")
 
 

@@ -1,7 +1,5 @@
 """The last stage of ``mk8s up`` in a cluster with hollow nodes: wait for them, and delete those no longer wanted."""
 
-import asyncio
-
 from minik8s.apimachinery import hollow
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.planning.hollow import LEASE_SECONDS, is_tainted, lease_seconds
@@ -25,7 +23,7 @@ async def await_nodes(
     health = HealthClient(home)
     processes = [process for process in plan.processes if process.name in spec.hollow_processes]
     async with progress.spinning("waiting for the hollow nodes"):
-        async for _ in wait.AsyncAttempts(None, _POLL_SECONDS, asyncio.sleep):
+        async for _ in wait.AsyncAttempts(None, _POLL_SECONDS):
             answers = {process.name: await health.ask(process, _REQUEST_TIMEOUT) for process in processes}
             started = sum(_started(answer, len(spec.hollow_processes[name])) for name, answer in answers.items())
             if started == total:

@@ -32,6 +32,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure, inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Settings, Spec
+from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile, system
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -252,15 +253,15 @@ async def _await_ready(home: Home, node: str, began: float, timeout: float) -> N
     """
     heartbeats = Heartbeats(began)
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-join") as client:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout):
-                while True:
-                    with contextlib.suppress(ApiError, TransportError):
-                        lease = await client.resource("coordination.k8s.io/v1", "leases").get(node, "kube-node-lease")
-                        fresh = heartbeats.is_new(lease)
-                        if fresh and is_ready(await client.resource("v1", "nodes").get(node)):
-                            return
-                    await asyncio.sleep(0.1)
+
+        async def has_become_ready() -> bool:
+            with contextlib.suppress(ApiError, TransportError):
+                lease = await client.resource("coordination.k8s.io/v1", "leases").get(node, "kube-node-lease")
+                return heartbeats.is_new(lease) and is_ready(await client.resource("v1", "nodes").get(node))
+            return False
+
+        if await wait.until_async(has_become_ready, timeout, 0.1):
+            return
     raise ClusterError(f"node {node} is not Ready after {timeout:g} s; see {home.logs}")
 
 

@@ -1,6 +1,7 @@
 """Waits until a started cluster is usable, and explains why if it does not get there."""
 
 import asyncio
+import contextlib
 import os
 import time
 from collections.abc import Awaitable, Callable, Container
@@ -23,6 +24,7 @@ from minik8s.cluster.providers.registry import provider_for, provider_of
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
 
 #: A process that is restarted this often while ``up`` waits will not recover by itself.
@@ -128,11 +130,10 @@ def _poll_interval(began: float, shortest: float) -> float:
 
 async def _until_answered(step: Callable[[], Awaitable[None]]) -> None:
     """Repeat an idempotent step while its requests get no answer: a server that has just started may stall."""
-    while True:
-        try:
-            return await step()
-        except TransportError:
-            await asyncio.sleep(0.5)
+    async for _ in wait.AsyncAttempts(None, 0.5):
+        with contextlib.suppress(TransportError):
+            await step()
+            return
 
 
 async def _api_ready(client: Client) -> None:
@@ -201,7 +202,7 @@ async def all_healthy(
     health = HealthClient(home)
     waiting = processes
     began = time.monotonic()
-    while True:
+    async for _ in wait.AsyncAttempts(None, lambda _: _poll_interval(began, 0.05)):
         answers = await asyncio.gather(*(health.ask(process, _REQUEST_TIMEOUT) for process in waiting))
         waiting = [
             process
@@ -212,7 +213,6 @@ async def all_healthy(
             deadline.observe(len(waiting))
         if not waiting:
             return
-        await asyncio.sleep(_poll_interval(began, 0.05))
 
 
 async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> None:

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import socket
-import time
 from urllib.parse import urlsplit
 
 from minik8s.cluster import ClusterError
@@ -14,6 +13,7 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 _CONNECT_TIMEOUT = 2.0
@@ -47,9 +47,11 @@ def _is_reachable_externally(spec: Spec) -> bool:
 
 def await_external_etcd(spec: Spec, progress: Progress, timeout: float | None) -> None:
     """Wait until the external etcd, if there is one, accepts connections. Raises ClusterError."""
+    if not _is_reachable_externally(spec):
+        return
     deadline = Deadline(timeout)
     is_first_round = True
-    while _is_reachable_externally(spec):
+    for _ in wait.attempts(None, _RETRY_SECONDS):
         failures = []
         for url in machine.store_urls(spec):
             try:
@@ -66,17 +68,16 @@ def await_external_etcd(spec: Spec, progress: Progress, timeout: float | None) -
         if is_first_round:
             progress.note(f"waiting for the external etcd ({'; '.join(failures)})")
         is_first_round = False
-        time.sleep(_RETRY_SECONDS)
 
 
 def catch_up(spec: Spec, home: Home) -> None:
     """Adopt what changed while this machine was off: without that, its API server may be unable to read the store."""
-    deadline = Deadline(_CATCH_UP_TIMEOUT)
-    while spec.has_synced_settings and not deadline.expired:
+    if not spec.has_synced_settings:
+        return
+    for _ in wait.attempts(_CATCH_UP_TIMEOUT, _RETRY_SECONDS / 5):
         try:
             shared = asyncio.run(sharedsettings.read(spec, home)).settings or {}
         except sharedsettings.StoreUnavailable:
-            time.sleep(_RETRY_SECONDS / 5)
             continue
         edited = sharedsettings.edits(spec)
         if news := {name: value for name, value in sharedsettings.news(spec, shared).items() if name not in edited}:
@@ -101,7 +102,7 @@ def publish(spec: Spec, home: Home, progress: Progress, *, confirm: bool = False
     if (spec.has_synced_settings and not edited and not confirm) or not (is_shared or _is_reachable_externally(spec)):
         return
     deadline = Deadline(_PUBLISH_TIMEOUT)
-    while True:
+    for _ in wait.attempts(None, _RETRY_SECONDS):
         try:
             shared = asyncio.run(
                 sharedsettings.publish(spec, home, edited if is_shared else sharedsettings.export(spec))
@@ -112,7 +113,6 @@ def publish(spec: Spec, home: Home, progress: Progress, *, confirm: bool = False
                 return  # an etcd without the JSON gateway, as `prepare` has said
             if deadline.expired:
                 raise ClusterError(f"the settings apply to this machine only, so run this again: {error}") from None
-            time.sleep(_RETRY_SECONDS)
     if is_shared and shared:
         local = sharedsettings.export(spec)
         sharedsettings.adopt(spec, home, {name: value for name, value in shared.items() if local.get(name) == value})
@@ -147,7 +147,7 @@ async def _roll_out(spec: Spec, home: Home, shared: sharedsettings.Shared, progr
     deadline = Deadline()
     client = Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-up", timeout=_CATCH_UP_TIMEOUT)
     async with client, progress.spinning("waiting for the other machines to adopt the settings"):
-        while not deadline.expired:
+        async for _ in wait.AsyncAttempts(None, 2 * _RETRY_SECONDS):
             try:
                 await tokens.announce_settings(client, shared)
                 await poll(client, sharedsettings.digest(shared), workers=False)
@@ -156,10 +156,9 @@ async def _roll_out(spec: Spec, home: Home, shared: sharedsettings.Shared, progr
                     await poll(client, sharedsettings.digest(sharedsettings.for_workers(shared)), workers=True)
             except (ApiError, TransportError, sharedsettings.StoreUnavailable) as error:  # servers are restarting
                 waiting[:] = [f"the API ({error})"]
-            if not waiting:
-                break
             deadline.observe(*finished)
-            await asyncio.sleep(2 * _RETRY_SECONDS)
+            if not waiting or deadline.expired:
+                break
     if waiting:
         refusals.append(f"the settings are stored, but not confirmed by {', '.join(waiting)}: see mk8s status there")
     if refusals:

@@ -5,7 +5,6 @@ import os
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -17,6 +16,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import scope
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home, short_path
+from minik8s.componentbase import wait
 
 #: Seconds to wait for a supervisor that is alive but silent. It can be generous: one that dies is noticed at once.
 TIMEOUT = 600.0
@@ -125,15 +125,19 @@ def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seco
     ``process`` is the supervisor if we started it. Return a warning if the cluster may stop with the user's session,
     else an empty string.
     """
-    deadline = time.monotonic() + seconds
-    while not _listens(home):
+
+    def listens() -> bool:
+        if _listens(home):
+            return True
         # Exit code 0: another supervisor has the lock, and will listen.
         nothing_runs = not supervisor_alive(home) and not guard_alive(home)
         exit_code = process.poll() if process else 0
-        has_failed = bool(exit_code) or (exit_code == 0 and nothing_runs)
-        if has_failed or time.monotonic() > deadline:
+        if exit_code or (exit_code == 0 and nothing_runs):
             raise ClusterError(f"the supervisor did not start; {_log_ending(home)}")
-        time.sleep(0.01)
+        return False
+
+    if not wait.until(listens, seconds, 0.01):
+        raise ClusterError(f"the supervisor did not start; {_log_ending(home)}")
     move = _moves.get(home.path)
     note = move.finish() if move else ""
     _moves.pop(home.path, None)

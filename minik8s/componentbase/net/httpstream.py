@@ -15,6 +15,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
+from minik8s.componentbase import wait
 from minik8s.componentbase.net import relay, socketerror
 from minik8s.componentbase.net.hollowaddress import is_hollow_address
 from minik8s.componentbase.net.httprequest import Headers, encode_head
@@ -339,10 +340,4 @@ async def splice(answer: StreamedResponse, reader: asyncio.StreamReader, writer:
 
 async def until_one_ends(*coroutines: Coroutine[Any, Any, None]) -> None:
     """Run the coroutines concurrently until the first one ends, then cancel the others."""
-    tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
-    try:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+    await wait.first(*coroutines)

@@ -12,6 +12,7 @@ from urllib.parse import quote, unquote, urlsplit
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import wait
 from minik8s.componentbase.net import httpstream, socketerror
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, certificates, names, network, podspec, routing, status
@@ -66,7 +67,7 @@ class Url(NamedTuple):
 async def _resolve(host: str) -> list[str]:
     try:
         lookup = asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
-        entries = await asyncio.wait_for(lookup, _TIMEOUT)
+        entries = await wait.within(lookup, _TIMEOUT)
     except (OSError, TimeoutError, UnicodeError):
         return []
     return list(dict.fromkeys(str(address[0]) for *_, address in entries))
@@ -75,7 +76,7 @@ async def _resolve(host: str) -> list[str]:
 async def _connect(address: str, port: int) -> str:
     """Open a connection and close it without sending anything. Return why that failed, or an empty string."""
     try:
-        _, writer = await asyncio.wait_for(asyncio.open_connection(address, port), _TIMEOUT)
+        _, writer = await wait.within(asyncio.open_connection(address, port), _TIMEOUT)
     except OSError as error:
         return socketerror.reason(error) if error.errno else "timed out"
     writer.close()
@@ -324,7 +325,7 @@ class Answer(Vertex):
         url = self.url
         if isinstance(self.target, str):
             try:
-                return await asyncio.wait_for(_get(url, self.target), _TIMEOUT)
+                return await wait.within(_get(url, self.target), _TIMEOUT)
             except (httpstream.HttpError, TimeoutError) as error:
                 return str(error) or "timed out"
         if url.scheme not in ("", "http", "https") or ".." in unquote(url.path).partition("?")[0].split("/"):

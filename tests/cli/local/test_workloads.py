@@ -2,12 +2,14 @@
 
 import asyncio
 import io
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 
 from minik8s.cli.local import workloads
 from minik8s.cluster import deadline, progress
+from minik8s.componentbase import wait
 
 META = {"name": "web", "namespace": "default", "uid": "1"}
 
@@ -40,7 +42,8 @@ def play(monkeypatch):
 
     for module in (workloads, deadline, progress):
         monkeypatch.setattr(module, "time", clock)
-    monkeypatch.setattr(workloads, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(wait, "current_world", lambda: clock)
+    monkeypatch.setattr(workloads, "AsyncAttempts", partial(wait.AsyncAttempts, sleep=sleep))
 
     def run(state_at, events=()):
         async def get(name, namespace):

@@ -4,7 +4,6 @@ They have the names and labels that kubeadm and kind give them. Without the layo
 """
 
 import asyncio
-import contextlib
 import re
 from datetime import UTC, datetime
 
@@ -19,6 +18,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._kubeadm import programs, staticpods
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, Spec
+from minik8s.componentbase import wait
 from minik8s.componentbase.formats import yamlwriter
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 from minik8s.kubeclient.rest import ResourceClient
@@ -137,9 +137,7 @@ async def await_pods(
             while missing:
                 if deadline.expired:
                     raise ClusterError(f"not ready in {_NAMESPACE} after {deadline}: {', '.join(sorted(missing))}")
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(1.0):
-                        await changed.wait()
+                await wait.for_event(changed, 1.0)
                 changed.clear()
                 pods = [pod for source in sources for pod in source.list()]
                 missing = wanted - {_role(pod) for pod in pods if _is_ready(pod, began, alive)}

@@ -4,7 +4,6 @@ A resumed cluster's stored objects still say Ready, so the processes themselves 
 missing, or an empty string.
 """
 
-import asyncio
 import re
 import ssl
 import time
@@ -12,6 +11,7 @@ from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import meta
 from minik8s.cluster.processes.heartbeats import Heartbeats
+from minik8s.componentbase import wait
 from minik8s.componentbase.retrylog import describe
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.http import HttpClient
@@ -25,7 +25,7 @@ _UNREADY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachab
 async def wait_for(subject: str, check: Callable[[], Awaitable[str]]) -> None:
     """Poll a check until it passes. If that takes long, print what is missing."""
     reported_at = time.monotonic()
-    while True:
+    async for _ in wait.AsyncAttempts(None, _POLL_SECONDS):
         try:
             problem = await check()
         except (ApiError, TransportError) as error:
@@ -36,7 +36,6 @@ async def wait_for(subject: str, check: Callable[[], Awaitable[str]]) -> None:
         if time.monotonic() - reported_at > _REPORT_SECONDS:
             reported_at = time.monotonic()
             print(f"waiting for {subject}: {problem}", flush=True)
-        await asyncio.sleep(_POLL_SECONDS)
 
 
 async def check_control_plane(client: Client, heartbeats: Heartbeats) -> str:
