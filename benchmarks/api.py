@@ -38,7 +38,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks import podmix
-from benchmarks.apiservers import BaselineApiServer, KubeApiServer
+from benchmarks.apiservers import BaselineApiServer, BaselineStore, KubeApiServer
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 
 Figures = dict[str, float]
@@ -319,7 +319,11 @@ def measure_footprint(bench: Bench, server: ApiServer) -> Iterator[tuple[str, fl
 def start_side(stack: ExitStack, side: str, load: Path, flags: argparse.Namespace) -> tuple[Bench, ApiServer]:
     """Start one side: ``real``, ``baseline``, or our API server on the named store. ``stack`` stops it."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="api-bench-")))
-    store = Store(folder / "store", {"real": "etcd", "baseline": "etcd_raft"}.get(side, side))
+    store: Store
+    if side == "baseline":
+        store = BaselineStore(flags.baseline, folder / "store")
+    else:
+        store = Store(folder / "store", "etcd" if side == "real" else side)
     common = (folder, store, Pki(folder / "pki"), "--authorization-mode=Node,RBAC")
     server: ApiServer
     if side == "real":
@@ -400,7 +404,7 @@ def parse_flags() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="benchmarks.api", description=__doc__.partition("\n")[0])
     parser.add_argument("--store", nargs="*", choices=("etcd_raft", "etcd"), default=["etcd_raft"], help="our server's")
     parser.add_argument("--alone", action="store_true", help="do not run the real kube-apiserver")
-    parser.add_argument("--baseline", type=Path, help="another installed checkout, whose API server is one more side")
+    parser.add_argument("--baseline", type=Path, help="another installed checkout, whose servers are one more side")
     parser.add_argument("--http1", action="store_true", help="run the client-go rows over HTTP/1.1 too")
     parser.add_argument("--seconds", type=float, default=2.0, help="how long one run of a workload takes")
     parser.add_argument("--runs", type=int, default=5)

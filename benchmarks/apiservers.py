@@ -22,6 +22,21 @@ class KubeApiServer(ApiServer):
         return ["kube-apiserver", *super().command()[3:], *required]
 
 
+def _in_checkout(checkout: Path, command: list[str | Path]) -> list[str | Path]:
+    return ["env", f"PYTHONPATH={checkout}", checkout / ".venv/bin/python", *command[1:]]
+
+
+class BaselineStore(Store):
+    """The store of another installed checkout."""
+
+    def __init__(self, checkout: Path, folder: Path) -> None:
+        super().__init__(folder, "etcd_raft")
+        self._checkout = checkout.resolve()
+
+    def program(self) -> list[str | Path]:
+        return _in_checkout(self._checkout, super().program())
+
+
 class BaselineApiServer(ApiServer):
     """The API server of another installed checkout, such as the last release."""
 
@@ -30,4 +45,4 @@ class BaselineApiServer(ApiServer):
         self._checkout = checkout.resolve()
 
     def command(self) -> list[str | Path]:
-        return ["env", f"PYTHONPATH={self._checkout}", self._checkout / ".venv/bin/python", *super().command()[1:]]
+        return _in_checkout(self._checkout, super().command())

@@ -2,7 +2,7 @@
 
 Imports take most of the CPU time of a test server or of one ``mk8s`` call. Each worker keeps one fork server for each
 module in ``_PRELOADED``. Any other command starts as an ordinary subprocess, and so does every command on a system
-where forking without exec is unsafe.
+where forking without exec is unsafe. Nothing is forked outside pytest, since a benchmark must measure the real start.
 
 A request is one message with the arguments, environment and directory, and four descriptors: the three standard
 streams, and a pipe. The server forks a monitor, which forks the program and writes its pid and then its exit code to
@@ -122,7 +122,7 @@ def start(command, *, stdout, stderr, env, cwd=None, stdin=None):
     is_preloaded = command[:2] == [sys.executable, "-m"] and command[2] in _PRELOADED
     with open(os.devnull) as nothing:
         stdin = stdin or nothing
-        if is_preloaded and sys.platform == "linux":
+        if is_preloaded and sys.platform == "linux" and "PYTEST_VERSION" in os.environ:
             startup_variables = tuple(sorted(item for item in env.items() if item[0].startswith(_STARTUP_PREFIXES)))
             return Fork(_fork_server(command[2], startup_variables), command, (stdin, stdout, stderr), env, cwd)
         return subprocess.Popen(

@@ -145,11 +145,14 @@ class Store:
         self.url = f"http://127.0.0.1:{self.client_port}"
         self.process: Process | None = None
 
+    def program(self) -> list[str | Path]:
+        if self.kind == "etcd_raft":
+            return [sys.executable, "-m", "minik8s.etcd_raft"]
+        return [shutil.which("etcd") or "etcd"]
+
     def start(self) -> None:
         peer = f"http://127.0.0.1:{self.peer_port}"
-        command: list[str | Path] = [shutil.which("etcd") or "etcd"]
-        if self.kind == "etcd_raft":
-            command = [sys.executable, "-m", "minik8s.etcd_raft"]
+        command = self.program()
         command += [
             "--name=s1", f"--data-dir={self.folder / 'data'}", f"--listen-client-urls={self.url}",
             f"--advertise-client-urls={self.url}", f"--listen-peer-urls={peer}",
