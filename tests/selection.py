@@ -12,11 +12,10 @@ from minik8s.testrunner import prerequisites
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 _NOT_QUICK = ("root", "docker", "binary", "long")
-#: Part of the matrix, though no mark can say so: lockouts on further providers, more seeds, and the second topology.
+#: Part of the matrix, though no mark can say so: on further providers the lockouts that lie in the API, and more seeds.
 _REPETITIONS = re.compile(
-    r"tests/e2e/test_lockouts\.py::.*\[(kubeadm|compose)-(?!full store)"
+    r"tests/e2e/test_lockouts\.py::.*\[(kubeadm|compose)-(dead webhook|denying policy|deleted system roles|missing key)"
     r"|tests/e2e/test_ownership\.py::.*\[1\]"
-    r"|tests/outages/test_outages\.py::test_cluster_with_an_external_etcd_"
 )
 #: The test files to collect, relative to the repository. It is not set when all are.
 _files = pytest.StashKey[list[str]]()
