@@ -117,11 +117,11 @@ class TestCommands:
     """A class, so that its last cluster does not run on beside those of the following tests."""
 
     @pytest.mark.parametrize("command", COMMANDS)
-    def test_command_works(self, folder, command):
+    def test_command_works(self, folder, command, request):
         script, pattern = COMMANDS[command]
         output = shell(folder, script)
         assert re.search(pattern, output, re.DOTALL), output
-        if command == "status" and (folder / "home/default/compose").exists():
+        if request.node.callspec.id == "compose-status":
             assert_renewal_reaches_the_host(folder)
 
 
