@@ -2,7 +2,8 @@
 
 import os
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -35,6 +36,23 @@ _MARKER = (
 #: The kubeconfig of the cluster that the ``cluster`` fixture currently provides.
 _current_kubeconfig = pytest.StashKey[str]()
 _fault_run: "pytest.StashKey[FaultRun]" = pytest.StashKey()
+
+
+class _PlainFinder:
+    """Finds our modules before pytest's import hook does.
+
+    pytest rewrites the assertions in a plugin's whole package, and so would parse and compile each of them again.
+    """
+
+    @staticmethod
+    def find_spec(name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
+        is_library = name.startswith("minik8s.") and not name.endswith(".plugin")
+        return PathFinder.find_spec(name, path) if is_library else None
+
+
+_loader: Any = __spec__.loader
+if _loader in sys.meta_path:  # it is that hook
+    sys.meta_path.insert(sys.meta_path.index(_loader), _PlainFinder)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -115,3 +116,8 @@ def test_the_sample_project_passes_outside_this_repository(prefix: list[str], fl
     done = run([*prefix, *PYTEST, *flags], project, MK8S_HOME=str(tmp_path / "home"), LOGNAME="tester")  # for kopf
     assert "10 passed" in done.stdout, done.stdout + done.stderr
     assert [*(tmp_path / "home" / ".temporary").iterdir()] == []
+
+
+def test_pytest_does_not_compile_our_library_again():
+    assert "@pytest_ar" in globals(), "this marks a rewritten module"
+    assert "@pytest_ar" not in vars(import_module("minik8s.testing.objects"))
