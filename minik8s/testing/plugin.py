@@ -50,9 +50,8 @@ class _PlainFinder:
         return PathFinder.find_spec(name, path) if is_library else None
 
 
-_loader: Any = __spec__.loader
-if _loader in sys.meta_path:  # it is that hook
-    sys.meta_path.insert(sys.meta_path.index(_loader), _PlainFinder)
+if _hook := next((finder for finder in sys.meta_path if hasattr(finder, "mark_rewrite")), None):
+    sys.meta_path.insert(sys.meta_path.index(_hook), _PlainFinder)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -120,4 +120,7 @@ def test_the_sample_project_passes_outside_this_repository(prefix: list[str], fl
 
 def test_pytest_does_not_compile_our_library_again():
     assert "@pytest_ar" in globals(), "this marks a rewritten module"
-    assert "@pytest_ar" not in vars(import_module("minik8s.testing.objects"))
+    import_module("minik8s.testing.cluster")
+    ours = {name: module for name, module in sys.modules.items() if name.startswith("minik8s.")}
+    rewritten = [name for name, module in ours.items() if "@pytest_ar" in vars(module)]
+    assert len(rewritten) < 10 < len(ours), "only the plugins and their packages come before our finder"
