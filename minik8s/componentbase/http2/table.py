@@ -11,9 +11,9 @@ from typing import Generic, TypeVar
 
 from hpack import HPACKError
 from hpack.hpack import decode_integer
-from hpack.huffman_table import decode_huffman
 from hpack.table import HeaderTable
 
+from minik8s.componentbase.http2 import _huffman
 from minik8s.componentbase.http2.frames import ConnectionFailed, ErrorCode
 
 Field = tuple[bytes, bytes]
@@ -144,4 +144,4 @@ def _string(block: bytes, offset: int) -> tuple[bytes, int]:
     if end > len(block):
         raise HPACKError("a field that is truncated")
     data = block[start:end]
-    return (decode_huffman(data) if block[offset] & 0x80 else data), end
+    return (_huffman.decode(data) if block[offset] & 0x80 else data), end
