@@ -160,8 +160,8 @@ class EncryptedStore(Store):
             await self._require_readable(configuration)
         except ValueError as error:
             return str(error)
-        except StatusError as error:  # the store's failure says nothing about the file
-            log.warning("cannot check the edited encryption configuration: %s", error)
+        except StatusError as error:
+            return f"it was not checked, because the store failed: {error}"
         finally:
             for plugin in (plugin for keys in configuration for plugin in keys.plugins):
                 await plugin.close()
