@@ -17,7 +17,7 @@ from minik8s.cluster.machines import sharedsettings, store, storepeers
 from minik8s.cluster.operations import _livestore, _localize, datadirs, rejoin, snapshots
 from minik8s.cluster.operations.datadirs import Contents, DamagedStore
 from minik8s.cluster.planning import apibalancer, machine
-from minik8s.cluster.processes import control
+from minik8s.cluster.processes import control, snapshotschedule
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN
 from minik8s.cluster.providers.registry import provider_of, store_members
@@ -207,7 +207,8 @@ def _restore_advice(home: Home) -> list[str]:
 
 
 def _newest_snapshot(home: Home) -> str:
-    return next(reversed(snapshots._oldest_first(home)), "")
+    superseded = [file.stem for file in snapshotschedule.taken(home).values()][:-1]
+    return next((name for name in reversed(snapshots._oldest_first(home)) if name not in superseded), "")
 
 
 def newest_of_quorum(home: Home, spec: Spec) -> Contents:

@@ -124,6 +124,7 @@ def test_the_last_scheduled_snapshots_survive_a_clock_that_goes_back_and_a_full_
     for number in (1, 2, 3):
         _scheduledsnapshot.save(home, objects)
         os.utime(snapshotschedule.taken(home)[number], (0, 1000 - number))
+    (home.path / "snapshots/order").unlink()  # earlier releases wrote none
     assert repair._newest_snapshot(home).startswith("scheduled-00003-")
     snapshots.save(home, "scheduled-by-me", objects)
     os.utime(snapshots.file(home, "scheduled-by-me"), (0, 0))
