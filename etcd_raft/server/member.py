@@ -27,8 +27,9 @@ from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.parity.hashing import hash_keys
 from minik8s.etcd_raft.proto.internal_pb2 import Membership as StoredMembership
 from minik8s.etcd_raft.proto.internal_pb2 import Request
+from minik8s.etcd_raft.raft.codec import decode_conf_change
 from minik8s.etcd_raft.raft.core import Config
-from minik8s.etcd_raft.raft.messages import ConfState, HardState, Message, MessageType, Snapshot
+from minik8s.etcd_raft.raft.messages import ConfState, Entry, EntryType, HardState, Message, MessageType, Snapshot
 from minik8s.etcd_raft.raft.node import RawNode
 from minik8s.etcd_raft.server import _growth
 from minik8s.etcd_raft.server.apply import State, unpack_applied
@@ -225,7 +226,7 @@ class Member:
             applied=state.applied,
         )
         if self.config.force_new_cluster:
-            self._force_new_cluster(raw)
+            self._force_new_cluster(raw, recovered.entries)
         log.info(
             "member %x restarts: term %d, log up to %d, applied %d",
             self.id, recovered.hard_state.term, last, state.applied,
@@ -245,17 +246,20 @@ class Member:
         self.state.backend.replace_with(path)
         self.state.reload()
 
-    def _force_new_cluster(self, raw: RawNode) -> None:
+    def _force_new_cluster(self, raw: RawNode, entries: list[Entry]) -> None:
         """Implement ``--force-new-cluster``: remove all other members, after they are permanently lost."""
         log.warning("forcing a new single-member cluster: entries that only other members have are lost")
         membership = self.state.membership
-        for id in [id for id in membership.members if id != self.id]:
+        # The log may add members that the database does not know yet. A removed member cannot be added.
+        logged = {decode_conf_change(entry.data).node for entry in entries if entry.type == EntryType.CONF_CHANGE}
+        for id in logged.union(membership.members) - {self.id}:
             membership.remove(id)
         raw.raft.voters = {self.id}
         raw.raft.learners = set()
         raw.raft.become_follower(raw.raft.term, 0)
         if self.id in membership.members:
             membership.promote(self.id)
+        self.state.commit()  # the log has no record of this, so a crash would bring the members back
 
     # ---- wiring
 

@@ -273,3 +273,28 @@ async def test_clients_leave_a_paused_member_without_waiting_for_keepalive(three
         three.members[0].signal(signal.SIGSTOP)
         await asyncio.gather(connected.get(b"key"), new.get(b"key"))
     assert caplog.text.count(f"{three.urls[0]} does not answer") >= 2
+
+
+@pytest.mark.parametrize("lost_member", ["a founder", "just added"])
+async def test_force_new_cluster_leaves_one_member_for_good(request: pytest.FixtureRequest, lost_member: str) -> None:
+    cluster = request.getfixturevalue("three" if lost_member == "a founder" else "one")
+    await cluster.ready()
+    survivor = cluster.members[0]
+    async with cluster.client(survivor) as client:
+        await client.put(b"before", b"1")
+        if lost_member == "just added":
+            addition = pb.MemberAddRequest(peerURLs=[f"http://127.0.0.1:{free_ports(1)[0]}"])
+            await client.connection.unary("/etcdserverpb.Cluster/MemberAdd", addition.SerializeToString(), 10.0)
+    for member in cluster.members:
+        member.kill()
+
+    expected = {b"before": b"1"}
+    for key, flags in ((b"forced", ["--force-new-cluster"]), (b"restarted", [])):
+        survivor.start(*flags)
+        await answers(survivor)
+        async with cluster.client(survivor) as client:
+            await client.put(key, b"1")
+            expected[key] = b"1"
+            await _all_there(client, expected)
+            assert len(await client.member_list()) == 1
+        survivor.kill()
