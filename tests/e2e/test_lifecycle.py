@@ -274,3 +274,12 @@ def test_status_exits_with_1_when_a_process_is_unhealthy(shared: Running) -> Non
     finally:
         os.kill(shared.record("scheduler").pid, signal.SIGCONT)
     eventually(shared.healthy, "a process that goes on is well again", 30)
+
+
+def test_up_merges_its_context_into_the_users_kubeconfig(shared: Running, tmp_path: Path, monkeypatch) -> None:
+    config = tmp_path / "config"
+    config.write_text("contexts: [{name: work, context: {cluster: work}}]")
+    monkeypatch.setattr(shared, "prefix", ("env", f"KUBECONFIG={config}"))
+    shared.up("--merge-kubeconfig")
+    assert shared.mk8s("config", "get-contexts", "-oname").stdout.split() == ["mk8s-shared", "work"]
+    assert shared.mk8s("get", "namespace/default", "-oname").stdout == "namespace/default\n"

@@ -166,6 +166,10 @@ def assert_leavers_take_their_members_and_hand_the_gateway_on(first, second, thi
     assert first.kubectl("exec", "deployment/web", "--", "echo", "hello").strip() == "hello"
     eventually(lambda: reaches_host(second), "a pod reaches the first machine by name", interval=1)
     assert "objects saved" in mk8s(second, "snapshot", "save", "before")
+    second.kubectl("delete", "configmap", "kept", "after-reset")
+    mk8s(second, "snapshot", "restore", "before", "--key=/registry/configmaps/default/kept")
+    restored = first.kubectl("get", "configmap", "kept", "after-reset", "--ignore-not-found", "-oname")
+    assert restored.split() == ["configmap/kept"]
     assert first.down("--purge").stderr == ""
     assert members(second) == {"etcd-second": "up"}
     assert [node["metadata"]["name"] for node in second.get("nodes")["items"]] == ["second"]

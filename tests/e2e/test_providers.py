@@ -61,6 +61,11 @@ COMMANDS = {
     ),
     "store": ("./mk8s store check", r"is sound"),
     "upgrade": ("./mk8s upgrade; retry ./mk8s status", r"scheduler runs .*cluster \w+ runs "),
+    "rotate-ca": (
+        "cp home/default/kubeconfig leaked; ./mk8s rotate-ca; ./mk8s get nodes --kubeconfig leaked 2>&1 ||"
+        "./mk8s get pod keeper -o name",
+        r"CERTIFICATE_VERIFY_FAILED.*\npod/keeper\n$",
+    ),
     "backup, down": (
         "retry ./mk8s exec keeper -- sh -c 'echo kept >/data/file'; ./mk8s backup save saved.tgz; ./mk8s down --purge;"
         "./mk8s backup restore saved.tgz --name other; ./mk8s up --name other; retry ./mk8s exec keeper -- cat /data/file",
@@ -164,6 +169,10 @@ def test_pod_runs_in_docker(cluster):
     cluster.wait_for("deployment/hello", "Available", timeout=240)
     assert cluster.get("node/node-1")["status"]["nodeInfo"]["containerRuntimeVersion"].startswith("docker://")
     assert cluster.status().healthy
+    [pod, *_] = cluster.list("pods")
+    cluster.reboot("node-1")
+    restarted = lambda found: found["status"]["containerStatuses"][0]["restartCount"]
+    cluster.wait_for(f"pod/{pod['metadata']['name']}", restarted, timeout=240)
 """
 
 

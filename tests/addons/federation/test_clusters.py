@@ -4,6 +4,7 @@ import base64
 import contextlib
 import functools
 import json
+import re
 import signal
 import socket
 
@@ -334,3 +335,17 @@ def test_unjoin_moves_the_replicas_and_removes_copies_and_access(sites):
     finally:
         hub.federation("join", "west")
     await_spread(sites, 1, 1)
+
+
+def test_forced_unjoin_of_a_silent_member_says_how_to_delete_its_copies(sites):
+    hub, _, west = sites
+    hub.put(policy(selector(config_map())), config_map(a="1"))
+    eventually(lambda: west.find("configmap/settings"))
+    west.record("apiserver-0").kill(signal.SIGSTOP)
+    try:
+        advice = hub.federation("unjoin", "west", "--force", "--timeout=1s").stderr
+        assert hub.find("cluster/west") is None
+    finally:
+        west.record("apiserver-0").kill(signal.SIGCONT)
+        hub.federation("join", "west")
+    assert re.search(rf"mk8s delete \S*configmaps\S* -A -l {HUB_LABEL}=", advice), advice

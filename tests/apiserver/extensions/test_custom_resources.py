@@ -98,6 +98,16 @@ async def test_custom_kind_is_served_after_crd_creation_and_gone_after_deletion(
     await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
 
 
+async def test_deleting_a_crd_with_a_taken_kind_spares_its_owner(api: Api, namespace: str, define: Define) -> None:
+    crd = definition()
+    here = f"{await define(crd)}/namespaces/{namespace}/crontabs"
+    created = await api.create(here, instance(crd))
+    rival = await api.create(DEFINITIONS, definition("rivals", group=crd["spec"]["group"]))
+    await api.call("DELETE", f"{DEFINITIONS}/{meta.name(rival)}")
+    await until_gone(api, f"{DEFINITIONS}/{meta.name(rival)}")
+    assert await api.get(f"{here}/mine") == created
+
+
 async def test_last_page_of_custom_resources_has_an_empty_token(api: Api, namespace: str, define: Define) -> None:
     crd = definition()
     here = f"{await define(crd)}/namespaces/{namespace}/crontabs"

@@ -89,6 +89,21 @@ def test_a_copy_gets_its_own_data_in_place_of_a_link(home: Home, tmp_path: Path,
     assert files(tmp_path / "disk") == {"pvc-1/notes"}
 
 
+def test_a_copy_that_runs_out_of_space_keeps_its_link_and_no_partial_data(home: Home, tmp_path: Path) -> None:
+    def copy_partly(command, **options):
+        write(command[-1], "partial")
+        return mock.Mock(code=1, errors="No space left on device")
+
+    write(tmp_path, "disk/pvc-1/notes")
+    (home.path / VOLUMES).symlink_to(tmp_path / "disk")
+    copy = Home.at(shutil.copytree(home.path, tmp_path / "copy", symlinks=True))
+    with mock.patch.object(relocation.programs, "run", copy_partly), pytest.raises(ClusterError, match="No space"):
+        relocation.claim(copy, Spec.load(copy), QUIET)
+    assert (copy.path / VOLUMES).is_symlink()
+    assert not list(copy.path.rglob("partial"))
+    assert files(tmp_path / "disk") == {"pvc-1/notes"}
+
+
 def test_a_rebuild_of_the_store_leaves_the_users_file_in_place(tmp_path: Path) -> None:
     home = stopped_cluster(tmp_path)
     write(home.path, "etcd/notes")

@@ -1,3 +1,5 @@
+from unittest.mock import AsyncMock
+
 import pytest
 
 from minik8s.apimachinery import meta, volumes
@@ -102,3 +104,16 @@ async def test_provisioner_makes_and_removes_the_directory_for_upstreams_kubelet
         await provisioner._call_kubelet(node("node-1"), "DELETE", "pvc-1")
     assert not directory.exists()
     assert (tmp_path / "outside").read_text() == "kept"
+
+
+async def test_a_released_volume_that_became_retained_keeps_its_directory() -> None:
+    cluster = Cluster(claim(storageClassName="standard"))
+    volume = volume_for(cluster.claim, "pvc-1", CLASS, node("node-1"), "/kubelet/local-volumes/pvc-1")
+    volume["metadata"] |= {"uid": "1", "resourceVersion": "1"}
+    volume["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
+    volume["status"] = {"phase": "Released"}
+    loop = cluster.provisioner()
+    vars(loop).update(volumes_api=AsyncMock(), _call_kubelet=AsyncMock())
+    await loop._clean_up(volume)
+    loop._call_kubelet.assert_not_called()
+    assert [call[0] for call in loop.volumes_api.method_calls] == ["update"], "only the finalizer goes"
