@@ -116,7 +116,8 @@ class CRDController:
         written = await self._write(name, with_status)
         if written is None:
             return
-        self._reconciled[name] = int(written["metadata"]["resourceVersion"])
+        if not meta.is_deleting(written):  # one that was deleted meanwhile has yet to be finalized
+            self._reconciled[name] = int(written["metadata"]["resourceVersion"])
         if old_names.get("plural") and written["status"]["acceptedNames"] != old_names:
             self._requeue_group(name)
 
