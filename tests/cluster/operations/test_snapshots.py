@@ -144,3 +144,25 @@ def test_the_last_scheduled_snapshots_survive_a_clock_that_goes_back_and_a_full_
     os.utime(snapshotschedule.taken(home)[4], (0, 0))
     snapshotschedule.describe(spec, home, problems)
     assert problems == ["the scheduled snapshots fail: no room"]
+
+
+async def test_restore_retries_only_the_object_that_was_written_meanwhile(monkeypatch) -> None:
+    saved = {f"/registry/configmaps/a/{name}": b"saved" for name in "abc"}
+    contended = "/registry/configmaps/a/b"
+    stored = dict.fromkeys(saved, (b"later", 1))
+
+    async def read(client, start, end=None):
+        found = dict(stored)
+        stored[contended] = (b"meanwhile", 2)
+        return found
+
+    async def commit(client, batch):
+        is_current = all(stored[key][1] == revision for key, _, revision in batch)
+        if is_current:
+            stored.update({key: (value, revision + 10) for key, value, revision in batch})
+        return is_current
+
+    monkeypatch.setattr(snapshots, "_read", read)
+    monkeypatch.setattr(snapshots, "_commit", commit)
+    assert await snapshots.restore(None, saved) == 3
+    assert stored == dict.fromkeys(saved, (b"saved", 11)) | {contended: (b"saved", 12)}
