@@ -179,3 +179,9 @@ def test_claim_of_another_controller_or_of_an_earlier_set_keeps_its_owners() -> 
     assert wanted() == [meta.controller_reference(owner)]
     assert wanted(pod("backup")) is None
     assert wanted(pod("db-0")) is None
+
+
+def test_only_a_claim_that_an_earlier_pod_of_the_name_owns_is_stale() -> None:
+    owners = [("Pod", "db-1"), ("Pod", "db-0"), ("StatefulSet", "db-1")]
+    claims = [{"metadata": {"ownerReferences": [{"kind": kind, "name": name}]}} for kind, name in owners]
+    assert [retention.is_stale(claim, "db-1") for claim in claims] == [True, False, False]

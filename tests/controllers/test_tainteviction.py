@@ -42,3 +42,12 @@ async def test_a_step_of_the_clock_does_not_change_a_devices_toleration(monkeypa
         controller.clock = Mock(return_value=600 + age + stepped)
         await controller.reconcile("n/p")
         assert controller._evict.called == (age == 60)
+
+
+@pytest.mark.parametrize(("effect", "is_examined"), [("NoExecute", True), ("NoSchedule", False)])
+def test_a_pod_that_arrives_on_a_tainted_node_is_examined(effect, is_examined) -> None:
+    controller = TaintEvictionController(Mock())
+    controller.nodes = {"a": {"spec": {"taints": [{"key": "broken", "effect": effect}]}}}
+    controller.queue = set()
+    controller._pod_added({"metadata": {"name": "p", "namespace": "n"}, "spec": {"nodeName": "a"}})
+    assert ("n/p" in controller.queue) == is_examined
