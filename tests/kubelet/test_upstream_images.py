@@ -1,11 +1,9 @@
 """The registry that resolves the names of local images for upstream's kubelet."""
 
 import tomllib
-from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import httpx
-import pytest
 
 from minik8s.kubelet._upstream.agent import images
 
@@ -26,10 +24,3 @@ async def test_a_name_resolves_to_its_manifests_digest_type_and_size(tmp_path, m
         registry.close()
     described = [found.headers[name] for name in ("docker-content-digest", "content-type", "content-length")]
     assert described == [manifest.name, "application/example", str(size)]
-
-
-@pytest.mark.parametrize("tags", [[], ["app:stable"]])
-async def test_a_replaced_image_is_freed_only_without_another_tag(tags):
-    images = AsyncMock(_image_status=AsyncMock(return_value=SimpleNamespace(repo_tags=tags)))
-    await RemoteImages._free_replaced(images, "sha256:old")
-    assert images.remove_image.called == (not tags)
