@@ -124,6 +124,7 @@ machine's own address; needs --listen
         --runtime=None <native|docker|containerd>: the runtime to check (default: native)
         --container-runtime-endpoint='' <SOCKET>: as for mk8s up
         --strict=false: exit with 1 for warnings, too
+        --fix=false: show the commands that set this machine up, ask, and run them through one sudo
         --apparmor-profile=false: print a profile that allows user namespaces (Ubuntu 24.04)
         """,
     ),
