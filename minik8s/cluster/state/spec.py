@@ -6,6 +6,7 @@ Addresses, flags and process names are all derived from it. A ``Home`` is the cl
 import contextlib
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field, fields
+from ipaddress import IPv4Network
 from typing import Any, NotRequired, Self, TypedDict
 
 import orjson
@@ -16,6 +17,7 @@ from minik8s.cluster.state.home import Home, clusters
 from minik8s.componentbase.host import statefile, system
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 
+#: The default Service ranges. A cluster's own are :attr:`Spec.service_cidr` and :attr:`Spec.service_cidr6`.
 SERVICE_CIDR = "10.96.0.0/16"
 SERVICE_CIDR6 = "fd00:10:96::/112"
 #: kind's default pod range, which the manifests of network plugins name.
@@ -95,6 +97,8 @@ Settings = TypedDict(
         "snapshots": dict[str, float],  # the fields "interval" and "keep" that the cluster file sets
         "subnet": str,  # the /16 that the user chose in place of the slot's
         "pod-subnet": str,  # the pods' IPv4 range, if it is not the upper half of the cluster's subnet
+        "service-subnet": str,  # the Services' IPv4 range; a cluster of an earlier release has none, and the default
+        "service-subnet6": str,  # their IPv6 range, likewise
         "own-cni": bool,  # the user installs the pod network, and the nodes are not Ready until then
         "dual": bool,  # IPv6 as well as IPv4
         "ingress-stand-in": bool,  # the ingress controller serves the classes nginx and traefik; true if absent
@@ -150,6 +154,10 @@ class Modes:
     @property
     def has_custom_pod_subnet(self) -> bool:
         return "pod-subnet" in self.settings
+
+    @property
+    def has_service_subnet(self) -> bool:
+        return "service-subnet" in self.settings
 
     @property
     def has_hollow_settings(self) -> bool:
@@ -413,8 +421,25 @@ class Spec(Modes):
         return f"{self.cluster_cidr},{self.cluster_cidr6}" if self.dual else self.cluster_cidr
 
     @property
+    def service_cidr(self) -> str:
+        return self.settings.get("service-subnet", SERVICE_CIDR)
+
+    @property
+    def service_cidr6(self) -> str:
+        return self.settings.get("service-subnet6", SERVICE_CIDR6)
+
+    def service_cidr_of(self, version: int) -> str:
+        return self.service_cidr if version == 4 else self.service_cidr6
+
+    @property
     def service_cidrs(self) -> str:
-        return f"{SERVICE_CIDR},{SERVICE_CIDR6}" if self.dual else SERVICE_CIDR
+        """The Service ranges, one per IP family, comma-separated as in flags."""
+        return ",".join(map(self.service_cidr_of, self.families))
+
+    @property
+    def kubernetes_service_ip(self) -> str:
+        """The ClusterIP of the Service ``kubernetes``, at which pods reach the API server."""
+        return str(IPv4Network(self.service_cidr)[1])
 
     @property
     def host_address(self) -> str:
@@ -431,7 +456,7 @@ class Spec(Modes):
     @property
     def dns_address(self) -> str:
         """The cluster DNS address; empty if nodes share the host's network, where port 53 is not theirs."""
-        return DNS_SERVICE_IP if self.bridged else ""
+        return str(IPv4Network(self.service_cidr)[10]) if self.bridged else ""
 
     def node_address(self, node: str) -> str:
         return f"{self.prefix}.0.{10 + self._number(node)}" if self.bridged else "127.0.0.1"
