@@ -80,7 +80,7 @@ class Member:
             if WAL.exists(self.folder / "wal"):
                 self._check_database()
                 wal, recovered = WAL.open(self.folder / "wal")
-                raw = self._restart(recovered)
+                raw = self._restart(wal, recovered)
                 if not self.state.membership.members:
                     await self._fetch_identity()  # we joined, but stopped before the leader's snapshot arrived
             else:
@@ -98,6 +98,7 @@ class Member:
         self.node.max_request_bytes = config.max_request_bytes
         self.node.keep_entries = config.keep_entries
         self._connect()
+        self.node.replay()
         await self.transport.listen(config.listen_peer_urls)
         self._update_peers()
 
@@ -193,7 +194,7 @@ class Member:
             f"cannot join the cluster: {'; '.join(reasons[-len(other_urls) :]) or 'no other member is named'}"
         )
 
-    def _restart(self, recovered: Recovered) -> RawNode:
+    def _restart(self, wal: WAL, recovered: Recovered) -> RawNode:
         """Open the state, check it against the recovered WAL, and rebuild the Raft node. Raises ``Fatal``."""
         if not recovered.metadata:
             raise Fatal(f"{self.folder / 'wal'}: the log is empty; {_REMEDY}")
@@ -216,6 +217,8 @@ class Member:
                 f"{self.folder}: the state holds entry {state.applied}, the log ends at {last}: "
                 f"part of the log is missing; {_REMEDY}"
             )
+        if self.config.force_new_cluster:
+            _discard_uncommitted_conf_changes(wal, recovered, state.applied)
         conf = state.membership.conf_state() if state.membership.members else ConfState()
         raw = RawNode(
             self._raft_config(),
@@ -436,6 +439,20 @@ class Member:
         if not node.leader and not node.stopped.is_set():
             node.raw.campaign()
             node.wake()
+
+
+def _discard_uncommitted_conf_changes(wal: WAL, recovered: Recovered, applied: int) -> None:
+    """Replace the membership changes after the commit index with empty entries, in the WAL and in ``recovered``.
+
+    A forced single member would commit them, even its own removal. etcd discards every uncommitted entry. We keep the
+    writes, since the commit index on disk lags behind those that were acknowledged.
+    """
+    committed = max(recovered.hard_state.commit, applied)
+    tail = [entry for entry in recovered.entries if entry.index > committed]
+    if any(entry.type == EntryType.CONF_CHANGE for entry in tail):
+        tail = [Entry(term=e.term, index=e.index, data=b"") if e.type == EntryType.CONF_CHANGE else e for e in tail]
+        wal.append(recovered.hard_state, tail)
+        recovered.entries[-len(tail) :] = tail
 
 
 def _snapshot_metadata(path: Path) -> Snapshot:

@@ -26,7 +26,9 @@ from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.raft.core import Role
 from minik8s.etcd_raft.raft.messages import (
     ConfChange,
+    Entry,
     EntryType,
+    HardState,
     Message,
     MessageType,
     ProposalDropped,
@@ -102,6 +104,7 @@ class Node:
         self.on_membership: Callable[[], None] = lambda: None
         self.observer: Any = None  # times the Raft loop while a traced request is in flight: see ``timeline``
         self._syncing = False
+        self._unsaved_hard_state: HardState | None = None  # a new commit index goes into the WAL's next frame
         self._compaction_paused = False
         self._sync_thread = ThreadPoolExecutor(1, thread_name_prefix="wal-sync")  # the thread starts on first use
         self._wake = asyncio.Event()
@@ -145,6 +148,19 @@ class Node:
         return self.raft.term
 
     # ---- the loop
+
+    def replay(self) -> None:
+        """Apply the entries that the WAL records as committed. Call before serving. Raises ``Fatal``.
+
+        The database can be minutes behind the WAL, and a serializable read waits for nothing.
+        """
+        try:
+            while entries := self.raft.log.to_apply(self.raft.config.max_apply_size):
+                self._apply(entries)
+                self.raft.log.applied_to(entries[-1].index)
+                self.wake()
+        except lmdb.Error as error:
+            raise Fatal(str(error)) from error
 
     async def run(self) -> None:
         """Run the Raft loop until stopped. Raises ``Fatal`` if the member cannot safely continue."""
@@ -207,13 +223,23 @@ class Node:
             self._install_snapshot(ready.snapshot)
         if self.observer is not None:
             self.observer.round_started()
-        if ready.must_sync and self.wal.write(ready.hard_state, ready.entries):
+        self._unsaved_hard_state = ready.hard_state or self._unsaved_hard_state
+        if ready.must_sync and self.wal.write(self._unsaved_hard_state, ready.entries):
+            self._unsaved_hard_state = None
             await self._sync()
         if self.observer is not None:
             self.observer.persisted(ready.entries)
         if ready.promises:
             self.transport.send(ready.promises)
-        for entry in ready.committed:
+        self._apply(ready.committed)
+        if ready.committed and ready.committed[-1].term != self._applied_term:
+            self._retry_lost_proposals(ready.committed[-1].term)
+        for read in ready.read_states:
+            self._reads.confirmed(read.context, read.index)
+        self.raw.advance()
+
+    def _apply(self, entries: list[Entry]) -> None:
+        for entry in entries:
             if entry.type == EntryType.CONF_CHANGE:
                 self._apply_conf_change(entry)
             else:
@@ -222,11 +248,6 @@ class Node:
                     self.observer.applied(id, entry)
                 if id:
                     self._resolve(id, result)
-        if ready.committed and ready.committed[-1].term != self._applied_term:
-            self._retry_lost_proposals(ready.committed[-1].term)
-        for read in ready.read_states:
-            self._reads.confirmed(read.context, read.index)
-        self.raw.advance()
 
     async def _sync(self) -> None:
         """Sync the WAL: inline on a fast disk, in a thread on a slow one so that the next batch can accumulate.

@@ -298,3 +298,33 @@ async def test_force_new_cluster_leaves_one_member_for_good(request: pytest.Fixt
             await _all_there(client, expected)
             assert len(await client.member_list()) == 1
         survivor.kill()
+
+
+async def test_survivor_serves_what_was_committed_and_not_its_own_uncommitted_removal(three: ClusterProcesses) -> None:
+    await three.ready()
+    survivor = await three.leader()
+    async with three.client(survivor) as client:
+        expected = await _write(client, b"/registry/leases/", 5)
+        own_id = (await client.status()).member_id
+        for member in three.members:
+            if member is not survivor:
+                member.signal(signal.SIGSTOP)
+        removal = pb.MemberRemoveRequest(ID=own_id).SerializeToString()
+        with pytest.raises(EtcdError):
+            await client.connection.unary("/etcdserverpb.Cluster/MemberRemove", removal, 0.5)
+    for member in three.members:
+        member.kill()
+
+    survivor.start()
+    async with three.client(survivor) as client:
+        alone = await client.get(b"\0", range_end=b"\0", serializable=True, timeout=stretched(30))
+    assert len(alone.kvs) >= len(expected) - 1, "only the last commit may be missing from the log"
+    survivor.kill()
+
+    for flags in (["--force-new-cluster"], []):
+        survivor.start(*flags)
+        await answers(survivor)
+        async with three.client(survivor) as client:
+            await _all_there(client, expected)
+            assert [member.id for member in await client.member_list()] == [own_id]
+        survivor.kill()
