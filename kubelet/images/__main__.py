@@ -57,9 +57,9 @@ class _NativeBackend:
 
     def __init__(self, directory: str) -> None:
         os.makedirs(directory, exist_ok=True)
-        self._store = ImageStore(directory, repairs=True)
+        self.store = ImageStore(directory, repairs=True)
         self._mode = RuntimeMode()
-        self.service: ImageService = NativeImages(self._store, self._mode)
+        self.service: ImageService = NativeImages(self.store, self._mode)
 
     async def start(self) -> None:
         self._mode.mode, self._mode.note = await privileges.detect()
@@ -71,7 +71,7 @@ class _NativeBackend:
         if self._mode.mode == "plain":
             raise RuntimeServiceError(self._mode.note)
         loaded = []
-        with self._store.scratch() as (folder, reserve), opened(path, folder, reserve) as archive:
+        with self.store.scratch() as (folder, reserve), opened(path, folder, reserve) as archive:
             if tag and len(archive.images) > 1:
                 raise RuntimeServiceError(f"--tag names one image, and the archive has {len(archive.images)}")
             for image in archive.images:
@@ -80,14 +80,17 @@ class _NativeBackend:
                     raise RuntimeServiceError(
                         f"{reserved[0]}: names below {HOST_PREFIX} are the machine's own programs; add --tag NAME"
                     )
-                await self._store.load(archive, image.digest, names, on_host=on_host)
+                await self.store.load(archive, image.digest, names, on_host=on_host)
                 loaded += names
-        await self._store.free_replaced()
+        await self.store.free_replaced()
         return loaded
 
     async def verify(self, names: list[str]) -> None:
-        """Raise RuntimeServiceError if any of these images is damaged."""
-        if damages := [damage for name in names if (damage := await self._store.damage(name))]:
+        """Raise RuntimeServiceError if any of these images is damaged, and warn of lost owners."""
+        for name in names:
+            if warning := await self.store.warning(name):
+                print(f"warning: {warning}", file=sys.stderr)
+        if damages := [damage for name in names if (damage := await self.store.damage(name))]:
             raise RuntimeServiceError("\n".join(damages))
 
 
@@ -220,7 +223,9 @@ async def _pull(images: ImageBackend, options: argparse.Namespace) -> None:
 
 async def _rm(images: ImageBackend, options: argparse.Namespace) -> None:
     for name in options.names:
-        image = await images.service.image_status(name)
+        # The native runtime reports no status for an image that it cannot run.
+        is_stored = isinstance(images, _NativeBackend) and images.store.image(name)
+        image = is_stored or await images.service.image_status(name)
         if image is None:
             raise RuntimeServiceError(f"there is no image {name}")
         await images.service.remove_image(name)

@@ -17,6 +17,7 @@ from minik8s.componentbase import wait
 from minik8s.componentbase.host import diskspace, programs, statefile
 from minik8s.kubelet import trees
 from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.images._owners import Mappings, Owners, current_mapping
 from minik8s.kubelet.images._seals import Seals
 from minik8s.kubelet.images.manifest import (
     MAX_DOCUMENT,
@@ -62,6 +63,8 @@ class LayerStore:
         self._root = root
         self._repairs = repairs
         self._seals = Seals(root / "seals")
+        self._mappings = Mappings(root / "mappings")
+        self._right_owners = set[str]()  # names of layers; a process keeps its mapping
         self.directory = root / "layers"
 
     def reserve(self) -> int:
@@ -105,7 +108,8 @@ class LayerStore:
         name = layer_name(diff_id)
         target = self.directory / name
         async with self._layer_lock(name):
-            if target.exists() and not await self.needs_repair(target):
+            has_owners = target.exists() and await self._adapt(name) is Owners.RIGHT
+            if has_owners and not await self.needs_repair(target):
                 return
             if blob.size > self._free_bytes() - reserve:
                 too_large = f"layer {blob.digest} has {blob.size} bytes, more than the disk has for it"
@@ -116,12 +120,28 @@ class LayerStore:
             await asyncio.to_thread(_make_empty, unpacked)
             try:
                 implicit = await self._unpack(file, unpacked, diff_id, reserve)
-                await _in_thread(lambda: self._publish(unpacked, target, implicit))
+                await _in_thread(lambda: self._publish(unpacked, target, implicit, may_keep=has_owners))
             except BaseException:  # what was unpacked by then may be most of the disk
                 await asyncio.to_thread(trees.remove, unpacked)
                 raise
             finally:
                 file.unlink()
+
+    async def owners(self, name: str) -> Owners:
+        """Adapt a layer to this process's id mapping, and return whether its files then have their owners."""
+        if name in self._right_owners:
+            return Owners.RIGHT
+        async with self._layer_lock(name):
+            return await self._adapt(name)
+
+    async def _adapt(self, name: str) -> Owners:
+        try:
+            owners = await asyncio.to_thread(self._mappings.adapt, self.directory / name, current_mapping())
+        except OSError as error:
+            raise RuntimeServiceError(f"failed to restore the owners of an image's files: {error}") from error
+        if owners is Owners.RIGHT:
+            self._right_owners.add(name)
+        return owners
 
     async def needs_repair(self, layer: Path) -> bool:
         return self._repairs and not await asyncio.to_thread(self._seals.is_intact, layer)
@@ -130,19 +150,27 @@ class LayerStore:
         """Return whether files of the layer ``name`` are missing or truncated."""
         return await asyncio.to_thread(self._seals.is_broken, self.directory / name)
 
-    def _publish(self, unpacked: Path, target: Path, implicit: bytes) -> None:
-        """Seal a freshly unpacked layer and durably put it in place, unless ``target`` already has the same content."""
+    def _publish(self, unpacked: Path, target: Path, implicit: bytes, *, may_keep: bool) -> None:
+        """Seal a freshly unpacked layer and durably put it in place.
+
+        With ``may_keep``, a ``target`` that has the same content stays.
+        """
         if implicit:
             (self._root / "implicit").mkdir(exist_ok=True)
             statefile.write(self._root / "implicit" / target.name, implicit)
         self._seals.write(target.name, unpacked)
-        if target.exists():
+        if may_keep:
             if self._seals.is_intact(target):  # only the seal was missing
                 trees.remove(unpacked)
                 return
             logger.warning("%s was damaged: unpacked it again", target)
+        self._replace(unpacked, target)
+
+    def _replace(self, fresh: Path, target: Path) -> None:
+        if target.exists():
             _set_aside(target)
-        statefile.publish_tree(unpacked, target)
+        self._mappings.write(target.name, current_mapping())
+        statefile.publish_tree(fresh, target)
 
     @staticmethod
     async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> bytes:
@@ -179,12 +207,13 @@ class LayerStore:
             fresh = target.with_name(target.name + ".new")
             _make_empty(fresh)
             parents.write(fresh, corrected)
-            statefile.publish_tree(fresh, target)
+            self._replace(fresh, target)
             return True
 
         async with self._layer_lock(target.name):
             try:
-                return digest if target.exists() or await asyncio.to_thread(create) else ""
+                is_present = target.exists() and await self._adapt(target.name) is Owners.RIGHT
+                return digest if is_present or await asyncio.to_thread(create) else ""
             except OSError as error:
                 raise RuntimeServiceError(f"failed to restore the layers' parent directories: {error}") from error
 
@@ -204,14 +233,18 @@ class LayerStore:
             name, _, suffix = directory.name.partition(".")
             if name.startswith(HOST_LAYER) or suffix == "new":
                 continue
-            if suffix and name not in mounted:
-                trees.remove(directory)
-            elif name not in needed:
-                self._remove(directory)
+            try:
+                if suffix and name not in mounted:
+                    trees.remove(directory)
+                elif name not in needed:
+                    self._remove(directory)
+            except PermissionError:
+                logger.warning("%s has files of ids that are no longer yours: remove it as root", directory)
 
     def _remove(self, layer: Path) -> None:
         (self._root / "implicit" / layer.name).unlink(missing_ok=True)
         self._seals.remove(layer.name)
+        self._mappings.remove(layer.name)
         # If this is interrupted, the rest must not pass for the layer.
         trees.remove(_set_aside(layer))
 

@@ -46,7 +46,7 @@ class Seals:
 
 def _listing_digest(layer: Path) -> str:
     hasher = hashlib.sha256()
-    for path, info in _walk(layer):
+    for path, info in walk(layer):
         size = 0 if stat.S_ISDIR(info.st_mode) else info.st_size
         hasher.update(os.fsencode(f"{path}\0{stat.S_IFMT(info.st_mode)}\0{size}\0"))
     return hasher.hexdigest()
@@ -55,7 +55,7 @@ def _listing_digest(layer: Path) -> str:
 def _data_digest(layer: Path) -> str:
     hasher = hashlib.sha256()
     by_inode: dict[int, str] = {}  # a file may have thousands of hard links
-    for path, info in _walk(layer):
+    for path, info in walk(layer):
         if stat.S_ISREG(info.st_mode):
             if info.st_ino not in by_inode:
                 by_inode[info.st_ino] = _checksum(layer, path)
@@ -75,7 +75,7 @@ def _checksum(layer: Path, path: str) -> str:
     return f"{checksum};"
 
 
-def _walk(layer: Path) -> Iterator[tuple[str, os.stat_result]]:
+def walk(layer: Path) -> Iterator[tuple[str, os.stat_result]]:
     """Yield each entry's path within the layer and its status, in a fixed order.
 
     Symlinks are not followed, and a directory that cannot be listed counts as empty.

@@ -13,6 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from minik8s.kubelet.images._owners import OWNER_XATTRS
+
 _OPAQUE = ("trusted.overlay.opaque", "user.overlay.opaque")
 _NOT_COPIED = ("trusted.", "user.overlay.", "security.selinux")
 
@@ -99,7 +101,8 @@ def _attributes(directory: Path) -> tuple[int, int, int, dict[str, bytes]]:
 
 
 def _xattrs(directory: Path) -> dict[str, bytes]:
-    return {name: os.getxattr(directory, name) for name in _xattr_names(directory) if not name.startswith(_NOT_COPIED)}
+    names = [name for name in _xattr_names(directory) if name in OWNER_XATTRS or not name.startswith(_NOT_COPIED)]
+    return {name: os.getxattr(directory, name) for name in names}
 
 
 def _xattr_names(directory: Path) -> list[str]:

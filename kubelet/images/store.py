@@ -6,6 +6,7 @@
     layers/<name>/          an unpacked layer, renamed into place once complete (named by layer_name)
     layers/<name>.<random>  a damaged layer that was replaced, kept while containers may have it mounted
     seals/<name>            the layer's checksums (see _seals.py)
+    mappings/<name>         the id mapping that the layer was unpacked with (see _owners.py)
     implicit/<name>         the parent directories that this layer's archive omits, if any (see parents.py)
     host/<24 hex>/          the layer of the image mk8s.local/host (see host.py)
     blobs/<hex>[.partial]   a layer being downloaded; removed once it is unpacked
@@ -31,6 +32,7 @@ from minik8s.kubelet.cri.api import Image, ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import _platforms, progress
 from minik8s.kubelet.images._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
 from minik8s.kubelet.images._layers import HOST_LAYER, LayerStore, layer_name, open_lock
+from minik8s.kubelet.images._owners import Owners
 from minik8s.kubelet.images.manifest import (
     configuration,
     manifest,
@@ -43,6 +45,12 @@ if TYPE_CHECKING:
     from minik8s.kubelet.images.hosts import Endpoint
 
 logger = logging.getLogger(__name__)
+
+_OWNERS = {
+    Owners.UNMAPPED: "image {} was unpacked with subordinate ids that you no longer have: " + REMEDY.format("it"),
+    Owners.UNKNOWN: "all files of image {} are root's, perhaps because it was unpacked without subordinate ids: "
+    + REMEDY.format("it"),
+}
 
 
 @dataclass(slots=True)
@@ -128,6 +136,38 @@ class ImageStore:
             on_host=entry.get("on_host", False),
             volumes=tuple(volumes) if isinstance(volumes, dict) else (),
         )
+
+    async def prepare(self, name: str) -> bool:
+        """Adapt an image to this process's id mapping. Return False if it is missing, or must be pulled again.
+
+        Raises RuntimeServiceError if it must be loaded again.
+        """
+        image_id = self._index.find(name)
+        if image_id is None:
+            return False
+        entry = self._index.entries()[image_id]
+        owners = await self._owners(entry)
+        if not entry.get("pinned"):
+            return owners is Owners.RIGHT
+        if owners is Owners.UNMAPPED:
+            raise RuntimeServiceError(_OWNERS[owners].format(name))
+        return True
+
+    async def _owners(self, entry: Entry) -> Owners:
+        """Adapt an image's layers to this process's id mapping, and return whether its files have their owners."""
+        names = layer_names(entry)
+        layers = {await self._layers.owners(name) for name in names}
+        if Owners.UNMAPPED in layers:
+            return Owners.UNMAPPED
+        user = (entry["config"].get("User") or "0").partition(":")[0]
+        has_users = user not in ("0", "root") or any(os.path.lexists(self.layers / n / "etc/passwd") for n in names)
+        return Owners.UNKNOWN if layers == {Owners.UNKNOWN} and has_users else Owners.RIGHT
+
+    async def warning(self, name: str) -> str:
+        """Return a message with the remedy if an image's files may not have their owners, else an empty string."""
+        image_id = self._index.find(name)
+        owners = await self._owners(self._index.entries()[image_id]) if image_id else Owners.RIGHT
+        return _OWNERS.get(owners, "").format(name)
 
     async def damage(self, name: str) -> str:
         """Return a message with the remedy if files of an image are missing or truncated, else an empty string."""
@@ -220,7 +260,7 @@ class ImageStore:
     async def _usable_content(self, image_id: str) -> Entry | None:
         """Return an image's index entry without its names, or None if the image is gone or needs repair."""
         entry = self._index.entries().get(image_id)
-        if entry is None:
+        if entry is None or await self._owners(entry) is not Owners.RIGHT:
             return None
         for name in layer_names({"diff_ids": entry["diff_ids"]}):
             if await self._layers.needs_repair(self.layers / name):

@@ -29,6 +29,7 @@ from typing import IO, Any, Self
 
 _XATTR = "SCHILY.xattr."
 _IGNORED = ("trusted.", "user.overlay.")  # xattrs that instruct overlayfs or the administrator's tools
+_OWNER = "user.overlay.mk8s.owner"  # see _owners.py
 # Long names and attributes of the entry that follows, which tarfile holds in memory.
 _HEADERS = (
     tarfile.XHDTYPE,
@@ -268,6 +269,8 @@ class Layer:
             unmapped = self._in_user_namespace and getattr(error, "errno", 0) == errno.EINVAL
             reason = "a rootless cluster has ids up to 65535 only: run it as root" if unmapped else error
             raise ValueError(f"{path} belongs to {member.uid}:{member.gid}: {reason}") from error
+        if self._only_root_mapped:
+            self._note_owner(member, path)
         for key, value in member.pax_headers.items():
             if key.startswith(_XATTR):
                 self._set_xattr(member, path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
@@ -277,6 +280,20 @@ class Layer:
             self._directories[path] = member.mtime
         else:
             _set_time(path, member.mtime)
+
+    @staticmethod
+    def _note_owner(member: tarfile.TarInfo, path: str) -> None:
+        """Note an owner that cannot be set, with the mode and the capabilities that setting it will clear."""
+        try:
+            if member.uid or member.gid:
+                capability = member.pax_headers.get(_XATTR + "security.capability", "")
+                fields = member.uid, member.gid, member.mode & 0o7777, os.fsencode(capability).hex()
+                os.setxattr(path, _OWNER, ":".join(map(str, fields)).encode(), follow_symlinks=False)
+            elif not member.isreg():  # an earlier entry may have described the same inode
+                os.removexattr(path, _OWNER, follow_symlinks=False)
+        except OSError as error:
+            if error.errno not in (errno.EPERM, errno.ENODATA, errno.ENOTSUP):  # EPERM: a symlink or a pipe
+                raise
 
     def _set_xattr(self, member: tarfile.TarInfo, path: str, name: str, value: bytes) -> None:
         """Set an extended attribute on an extracted file.

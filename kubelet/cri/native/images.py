@@ -45,7 +45,9 @@ class NativeImages:
         if image.startswith(HOST_PREFIX):
             return self.host_image(image)
         host = self.host_image(HOST_PREFIX + "host")
-        return host if image == host.id else self._store.image(image)
+        if image == host.id:
+            return host
+        return self._store.image(image) if await self._store.prepare(image) else None
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         if image.startswith(HOST_PREFIX):
