@@ -35,10 +35,14 @@ MARKS = {
 
 
 class Attached(Cluster):
-    """A running cluster whose ports are published in the network namespace ``network``."""
+    """A running cluster whose ports are published in the network namespace ``network``.
 
-    def __init__(self, kubeconfig: Path, network: str = "/proc/self/ns/net") -> None:
+    ``variables`` lead to its Docker engine.
+    """
+
+    def __init__(self, kubeconfig: Path, network: str = "/proc/self/ns/net", variables: dict | None = None) -> None:
         self.network = network
+        self.variables = variables or {}
         self.folder = kubeconfig.parent
         context = yaml.safe_load(kubeconfig.read_text())["current-context"]
         with mock.patch.dict(os.environ, KUBECONFIG=str(kubeconfig)), entered(network):  # its thread stays there
@@ -63,7 +67,7 @@ def _rootless(folder: Path) -> Iterator[Cluster]:
 def _compose(folder: Path) -> Iterator[Cluster]:
     with compose_stack.fresh_clone(folder) as stack:
         stack.shell("docker compose up --wait")
-        with Attached(stack.kubeconfig, stack.engine.network) as cluster:
+        with Attached(stack.kubeconfig, stack.engine.network, stack.engine.variables) as cluster:
             yield cluster
         stack.check_logs()
 
