@@ -47,13 +47,13 @@ def filter_rules(spec: Spec, version: int = 4, uplinks: Sequence[str] = ()) -> s
             f":{chain}-OUT - [0:0]",
             f"-A {chain}-IN -i {bridge} -j ACCEPT",
             f"-A {chain}-OUT -o {bridge} -j ACCEPT",
-            *(f"-A {chain}-OUT -o {link} -d {SERVICE_CIDRS[version]} -j REJECT" for link in uplinks),
+            *(f"-A {chain}-OUT -o {link} -d {spec.service_cidr_of(version)} -j REJECT" for link in uplinks),
             f"-A {chain} -i {bridge} -o {bridge} -j ACCEPT",
             f"-A {chain} -o {bridge} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
             f"-A {chain} -o {bridge} -j {refuse}",
-            *(f"-A {chain} -i {bridge} -s {pods} ! -d {SERVICE_CIDR} ! -o mk8s+ -j ACCEPT" for pods in pod_range),
+            *(f"-A {chain} -i {bridge} -s {pods} ! -d {spec.service_cidr} ! -o mk8s+ -j ACCEPT" for pods in pod_range),
             f"-A {chain} -i {bridge} ! -s {subnet} -j {refuse}",
-            f"-A {chain} -i {bridge} -d {SERVICE_CIDRS[version]} -j REJECT",
+            f"-A {chain} -i {bridge} -d {spec.service_cidr_of(version)} -j REJECT",
             # Traffic to another cluster is left for that cluster's chain to reject, whichever chain comes first.
             f"-A {chain} -i {bridge} ! -o mk8s+ -j ACCEPT",
             "COMMIT",
@@ -94,10 +94,10 @@ def nftables_chains(spec: Spec, uplinks: Sequence[str] = ()) -> "dict[Chain, lis
             nft.oifname(bridge) + nft.ESTABLISHED + nft.ACCEPT,
             nft.oifname(bridge) + nft.REJECT,
             nft.iifname(bridge) + foreign_source + nft.REJECT,
-            nft.iifname(bridge) + nft.daddr(SERVICE_CIDR) + nft.REJECT,
+            nft.iifname(bridge) + nft.daddr(spec.service_cidr) + nft.REJECT,
         ],
         nft.Chain(bridge, "output", nft.OUTPUT): [
-            nft.oifname(link) + nft.daddr(SERVICE_CIDR) + nft.REJECT for link in uplinks
+            nft.oifname(link) + nft.daddr(spec.service_cidr) + nft.REJECT for link in uplinks
         ],
         nft.Chain(bridge, "postrouting", nft.POSTROUTING, nft.SRCNAT, "nat"): [
             nft.saddr(network) + foreign_destination + nft.MASQUERADE for network in spec.networks
