@@ -1,14 +1,18 @@
-"""Waits for file changes with inotify on the event loop."""
+"""Waits for file changes on the event loop: with inotify, or by polling where the user has no instance left."""
 
 import asyncio
-import ctypes
+import contextlib
+import logging
 import os
+from functools import cache
 from pathlib import Path
 
 from minik8s.componentbase import wait
+from minik8s.componentbase.linux import inotify
 
-_NONBLOCK = os.O_NONBLOCK
-_CLOEXEC = os.O_CLOEXEC
+log = logging.getLogger(__name__)
+
+_POLL_SECONDS = 0.5
 _MODIFY = 0x2
 _CLOSE_WRITE = 0x8
 _MOVED_FROM = 0x40
@@ -27,13 +31,17 @@ class Watcher:
     """Watches a file's directory. ``wait`` returns after any event since the previous call, or after ``timeout``."""
 
     def __init__(self, path: Path, mask: int = GROWING) -> None:
-        libc = ctypes.CDLL(None, use_errno=True)
-        self._fd = libc.inotify_init1(_NONBLOCK | _CLOEXEC)
-        if self._fd < 0:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-        libc.inotify_add_watch(self._fd, os.fsencode(path.parent), mask)
+        self._directory = path.parent
         self._changed = asyncio.Event()
-        asyncio.get_running_loop().add_reader(self._fd, self._readable)
+        self._fd = -1
+        try:
+            self._fd = inotify.watch(self._directory, mask)
+        except OSError as error:
+            if not isinstance(error, FileNotFoundError):
+                _warn_once(inotify.LIMITS.get(error.errno or 0, error.strerror))
+            self._listing = _list(self._directory)
+        else:
+            asyncio.get_running_loop().add_reader(self._fd, self._readable)
 
     def _readable(self) -> None:
         try:
@@ -43,9 +51,36 @@ class Watcher:
         self._changed.set()
 
     async def wait(self, timeout: float) -> None:
+        if self._fd < 0:
+            await self._poll(timeout)
+            return
         await wait.for_event(self._changed, timeout)
         self._changed.clear()
 
+    async def _poll(self, timeout: float) -> None:
+        previous = self._listing
+        async for _ in wait.AsyncAttempts(timeout, _POLL_SECONDS):
+            self._listing = _list(self._directory)
+            if self._listing != previous:
+                return
+
     def close(self) -> None:
-        asyncio.get_running_loop().remove_reader(self._fd)
-        os.close(self._fd)
+        if self._fd >= 0:
+            asyncio.get_running_loop().remove_reader(self._fd)
+            os.close(self._fd)
+
+
+def _list(directory: Path) -> set[tuple[str, int, int, int]]:
+    """Return the name, inode, size and change time of each entry; none if the directory is missing."""
+    listing = set()
+    with contextlib.suppress(OSError):
+        for entry in list(os.scandir(directory)):
+            with contextlib.suppress(FileNotFoundError):
+                status = entry.stat(follow_symlinks=False)
+                listing.add((entry.name, status.st_ino, status.st_size, status.st_ctime_ns))
+    return listing
+
+
+@cache
+def _warn_once(reason: str) -> None:
+    log.warning("inotify is not available (%s): polling files every %g s", reason, _POLL_SECONDS)

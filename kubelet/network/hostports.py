@@ -123,13 +123,14 @@ class HostPorts:
         return self._directory / f"{sandbox}.json"
 
     async def write(self) -> None:
-        """Replace the node's hostPort rules with those of all mappings, using nftables if iptables is missing."""
-        if not iptables.installed():
+        """Replace the node's hostPort rules with those of all mappings, using nftables if iptables does not work."""
+        if not await iptables.attempt(self._write_with_iptables):
             from minik8s.kubelet.network import nftables
 
             nftables.host_ports(self._bridge, [mapping for _, mapping in sorted(self._mappings.items())])
             sysctl.put({f"net/ipv4/conf/{self._bridge}/route_localnet": "1"})
-            return
+
+    async def _write_with_iptables(self) -> None:
         await iptables.replace_chain("nat", CHAIN, rules(self._mappings))
         if self.second is not None:
             ipv6_mappings = {sandbox: (self.second(ip), ports) for sandbox, (ip, ports) in self._mappings.items()}

@@ -3,9 +3,16 @@
 Each of the kubelet's own chains is replaced whole and atomically with ``iptables-restore --noflush``.
 """
 
-import shutil
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
 
 from minik8s.componentbase.host import programs
+from minik8s.componentbase.linux import xtables
+
+log = logging.getLogger(__name__)
+
+_is_unusable = False
 
 
 class IptablesError(Exception):
@@ -13,7 +20,22 @@ class IptablesError(Exception):
 
 
 def installed() -> bool:
-    return shutil.which("iptables-restore") is not None
+    return xtables.installed()
+
+
+async def attempt(write: Callable[[], Awaitable[None]]) -> bool:
+    """Run ``write``, which uses iptables. Return False if iptables is missing, or works in no namespace here."""
+    global _is_unusable
+    if _is_unusable or not installed():
+        return False
+    try:
+        await write()
+    except IptablesError:
+        if not (error := await asyncio.to_thread(xtables.error)):
+            raise
+        log.warning("%s: using nftables", error)
+        _is_unusable = True
+    return not _is_unusable
 
 
 def _program(version: int) -> str:

@@ -28,15 +28,17 @@ class Masquerade:
         desired = rules(pod_cidr, exempt)
         if desired == self._written:
             return
-        if self._version == 4 and not iptables.installed():
+        if self._version != 4:
+            await self._write(desired)
+        elif not await iptables.attempt(lambda: self._write(desired)):
             from minik8s.kubelet.network import nftables
 
             nftables.masquerade(pod_cidr, exempt)
-            self._written = desired
-            return
+        self._written = desired
+
+    async def _write(self, desired: list[str]) -> None:
         await iptables.replace_chain("nat", CHAIN, desired, self._version)
         if not self._hooked:
             comment = ("-m", "comment", "--comment", "minik8s pods to the outside")
             await iptables.ensure_rule("nat", "POSTROUTING", *comment, "-j", CHAIN, version=self._version)
             self._hooked = True
-        self._written = desired

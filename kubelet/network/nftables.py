@@ -13,7 +13,7 @@ def _write(chains: dict[nft.Chain, list[bytes]]) -> None:
         with nft.Nftables() as netlink:
             netlink.replace_table(chains)
     except OSError as error:
-        raise IptablesError(f"iptables is not installed, and {error.strerror}") from error
+        raise IptablesError(f"iptables is not available, and {error.strerror}") from error
 
 
 def masquerade(pod_cidr: str, exempt: list[str]) -> None:

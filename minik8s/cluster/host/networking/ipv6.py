@@ -1,10 +1,10 @@
 """IPv6 settings for the bridge and nodes of a dual-stack cluster. Addresses and routes are set in :mod:`.network`."""
 
 import contextlib
-import shutil
 from pathlib import Path
 
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.linux import xtables
 
 _CONF = Path("/proc/sys/net/ipv6/conf")
 
@@ -13,7 +13,7 @@ def missing() -> str:
     """Return what this host lacks for IPv6, or an empty string."""
     if not _CONF.exists():
         return "the kernel has no IPv6"
-    return "" if shutil.which("ip6tables-restore") else "ip6tables is missing (Debian package iptables)"
+    return xtables.error(6)
 
 
 def subnet(spec: Spec) -> str:

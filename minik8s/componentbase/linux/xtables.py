@@ -1,0 +1,59 @@
+"""Finds out whether iptables works, by adding rules in a throw-away network namespace.
+
+That the program is installed proves little: each match and target is a kernel module, which may be in another package.
+"""
+
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache
+
+from minik8s.componentbase.host import programs, system
+from minik8s.componentbase.linux import syscalls
+
+#: Uses each extension without which the host, the kubelet or the proxy can write no rules at all.
+_RULES = b"""*filter
+-A FORWARD -m conntrack --ctstate INVALID -m comment --comment trial -j REJECT
+COMMIT
+*nat
+-A OUTPUT -m addrtype --dst-type LOCAL -j MARK --or-mark 1
+-A OUTPUT -p tcp -m statistic --mode random --probability 0.5 -j DNAT --to-destination :1
+-A OUTPUT -p tcp --dport 1 -j REDIRECT --to-ports 2
+-A POSTROUTING -m mark --mark 1 -j MASQUERADE
+COMMIT
+"""
+_NAMES = {4: "iptables", 6: "ip6tables"}
+
+
+def installed(version: int = 4) -> bool:
+    return system.LINUX and shutil.which(f"{_NAMES[version]}-restore") is not None
+
+
+def error(version: int = 4) -> str:
+    """Return why iptables cannot be used for this IP version, or an empty string. A process tries it only once."""
+    name = _NAMES[version]
+    program = shutil.which(f"{name}-restore")
+    if program is None or not system.LINUX:
+        return f"{name} is missing (Debian package iptables)"
+    refusal = _refusal(program)
+    return f"{name} cannot add rules ({refusal})" if refusal else ""
+
+
+@cache
+def _refusal(program: str) -> str:
+    with ThreadPoolExecutor(1) as thread:  # the namespace ends with the thread
+        return thread.submit(_add_rules, program).result()
+
+
+def _add_rules(program: str) -> str:
+    command = [program, "--wait", "5"]
+    try:
+        syscalls.unshare(syscalls.CLONE_NEWNET)
+    except OSError:  # not root
+        command = ["unshare", "--user", "--map-root-user", "--net", *command]
+    try:
+        # iptables-legacy has one lock for all namespaces, in a file that only root may open.
+        result = programs.run(command, stdin=_RULES, env={**os.environ, "XTABLES_LOCKFILE": os.devnull})
+    except OSError as failure:
+        return f"{command[0]}: {failure.strerror}"
+    return result.errors.partition("\n")[0] if result.code else ""
