@@ -92,7 +92,7 @@ async def _upload(session: Session, path: str, container: str, local: str, remot
         raise CliError(f"{local} doesn't exist in local filesystem")
     # Like cp: copy into the destination if it is a directory, else copy to that name.
     is_directory = await _run(session, path, container, ["test", "-d", remote]) == 0
-    folder, name = (remote, Path(local).absolute().name) if is_directory else os.path.split(remote.rstrip("/"))
+    folder, name = (remote, _last_name(local)) if is_directory else os.path.split(remote.rstrip("/"))
     ownership = [] if keep else ["--no-same-permissions", "--no-same-owner"]
     command = ["tar", *ownership, "-xmf", "-", *(["-C", folder] if folder else [])]
     async with streams.connect(session.client, path, _params(container, command, stdin=True), PROTOCOLS) as channels:
@@ -107,6 +107,26 @@ async def _upload(session: Session, path: str, container: str, local: str, remot
         return code
 
 
+def _last_name(path: str) -> str:
+    """Return the name that a source gets within a directory. It is ``.`` for ``DIR/.``, which means the contents."""
+    name = os.path.basename(path.rstrip("/"))
+    return "." if name in ("", "..") else name
+
+
+def _add(archive: tarfile.TarFile, local: str, name: str) -> None:
+    """Add a file or a tree. As in kubectl, only an empty directory has an entry.
+
+    An entry would make tar replace a file of that name, or change the owner and mode of an existing directory.
+    """
+    if os.path.islink(local) or not os.path.isdir(local):
+        archive.add(local, arcname=name)
+    elif entries := sorted(os.listdir(local)):
+        for entry in entries:
+            _add(archive, os.path.join(local, entry), f"{name}/{entry}")
+    elif name != ".":
+        archive.add(local, arcname=f"{name}/.")  # with the dot, tar fails on a file instead of replacing it
+
+
 async def _send_archive(channels: streams.Channels, local: str, name: str) -> None:
     """Send ``local`` as a tar archive until it ends or the peer closes. Raises CliError if a file cannot be read."""
     read_end, write_end = os.pipe()
@@ -117,7 +137,7 @@ async def _send_archive(channels: streams.Channels, local: str, name: str) -> No
                 open(write_end, "wb") as pipe,
                 tarfile.open(fileobj=pipe, mode="w|", format=tarfile.GNU_FORMAT) as archive,
             ):
-                archive.add(local, arcname=name)
+                _add(archive, local, name)
         except OSError as error:
             return error
         return None
@@ -172,12 +192,13 @@ async def _download(session: Session, path: str, container: str, remote: str, lo
         if code:
             return code
         file.seek(0)
-        target = Path(local)
-        if target.is_dir():
-            target = target / PurePosixPath(remote).name
         try:
             with tarfile.open(fileobj=file, mode="r:") as archive:
-                unpack(archive, remote, target, keep=keep)
+                # tar shortens a path with "..", so only its first entry tells the source's name in the archive.
+                if source := archive.next():
+                    goes_inside = os.path.isdir(local) and not source.isdir()
+                    target = Path(local, _last_name(remote)) if goes_inside else Path(local)
+                    unpack(archive, source.name, target, keep=keep)
         except tarfile.TarError as error:
             raise CliError(f"cannot read the archive that tar sent from the container: {error}") from None
     return 0
@@ -186,10 +207,11 @@ async def _download(session: Session, path: str, container: str, remote: str, lo
 def unpack(archive: tarfile.TarFile, remote: str, target: Path, *, keep: bool) -> None:
     """Extract the archive's ``remote`` path to ``target``.
 
-    The archive is untrusted. As in kubectl, entries outside ``target`` are skipped, and so are links, which could
-    redirect a later entry. ``keep`` preserves the files' permissions.
+    The archive is untrusted. As in kubectl, entries outside ``target`` are skipped, and so are symlinks, which could
+    redirect a later entry. A hard link becomes a copy. With ``keep``, a new file gets its mode from the archive.
     """
     base = PurePosixPath(os.path.normpath(remote.lstrip("/")))
+    files: dict[str, tarfile.TarInfo] = {}
     for member in archive:
         name = PurePosixPath(os.path.normpath(member.name.lstrip("/")))
         if not name.is_relative_to(base) or ".." in name.relative_to(base).parts:
@@ -198,14 +220,17 @@ def unpack(archive: tarfile.TarFile, remote: str, target: Path, *, keep: bool) -
         destination = target / name.relative_to(base)
         if member.isdir():
             destination.mkdir(parents=True, exist_ok=True)
-        elif member.isfile():
+        elif member.isfile() or (member.islnk() and member.linkname in files):
+            original = files[member.linkname] if member.islnk() else member
+            files[member.name] = original
             destination.parent.mkdir(parents=True, exist_ok=True)
-            content = archive.extractfile(member)
+            content = archive.extractfile(original)
             assert content is not None
+            is_new = not destination.exists()
             with open(destination, "wb") as file:
                 while chunk := content.read(_CHUNK):
                     file.write(chunk)
-            if keep:
+            if keep and is_new:
                 destination.chmod(member.mode & 0o777)
         else:
             print(f"warning: skipping symlink: {str(destination)!r} -> {member.linkname!r}", file=sys.stderr)
