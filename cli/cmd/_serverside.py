@@ -19,6 +19,8 @@ from minik8s.kubeclient.rest import APPLY_PATCH, JSON_PATCH, ApiError
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ApplyOptions
 
+#: Upstream: ``maxPatchRetry``.
+_HANDOVER_ATTEMPTS = 5
 _CONFLICT_ADVICE = """
 Please review the fields above--they currently have other managers. Here
 are the ways you can resolve this warning:
@@ -48,6 +50,21 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
             query=query,
         )
 
+    async def hand_over(live: Object) -> bool:
+        """Return whether fields changed hands. After a conflict with another writer, read the object again."""
+        attempts_left = _HANDOVER_ATTEMPTS
+        while patch := _handover(live, options.field_manager):
+            attempts_left -= 1
+            try:
+                await send(patch, JSON_PATCH)
+                return True
+            except ApiError as error:
+                if not (error.conflict and attempts_left):
+                    raise
+            resource = item.resource.at(session.client)
+            live = await resource.get(item.name, item.namespace, subresource=options.subresource)
+        return False
+
     force = "true" if options.force_conflicts else "false"
     try:
         applied = await send(item.obj, force=force)
@@ -60,8 +77,7 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
         if options.field_manager == "kubectl" and (annotation_only := _annotation_configuration(applied)):
             applied = await send(annotation_only, fieldManager="kubectl-last-applied")
         failure = "server rejected managed fields migration to Server-Side Apply"
-        if patch := _handover(applied, options.field_manager):
-            await send(patch, JSON_PATCH)
+        if await hand_over(applied):
             applied = await send(item.obj, force=force)
     except ApiError as error:
         print_error(
