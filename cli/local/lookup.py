@@ -25,7 +25,7 @@ def _cluster_name(options: ClusterNameFlags) -> str | None:
 
     Raises UsageError for two different names, and for an identity, whose permissions would not limit the command.
     """
-    if identity_flags := sorted(options.given & _IDENTITY_FLAGS):
+    if identity_flags := sorted((options.given - options.shadowed) & _IDENTITY_FLAGS):
         raise UsageError(f"--{identity_flags[0]} does not apply: this command does not go through the API server")
     if options.name and options.cluster_name not in ("", options.name):
         raise UsageError("--name and --cluster-name select different clusters")

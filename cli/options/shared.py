@@ -18,6 +18,7 @@ class GlobalOptions(Protocol):
     words: list[str]
     before_dash: int | None
     given: set[str]
+    shadowed: set[str]
     typed: list[tuple[str, str]]
     as_: str
     as_group: list[str]

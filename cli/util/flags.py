@@ -112,7 +112,8 @@ class Options:
 
     ``command`` is the command's name and ``words`` its positional arguments. ``before_dash`` counts the words before
     ``--`` (None if absent). ``given`` holds the names of the flags that were set, and ``typed`` each one's name
-    and text, in the order of the command line. ``preference`` is the kuberc.
+    and text, in the order of the command line. ``shadowed`` names the global flags in whose place the command has a
+    flag of its own. ``preference`` is the kuberc.
     """
 
     def __init__(self, **values: Any) -> None:
@@ -120,6 +121,7 @@ class Options:
         self.words: list[str] = []
         self.before_dash: int | None = None
         self.given: set[str] = set()
+        self.shadowed: set[str] = set()
         self.typed: list[tuple[str, str]] = []
         self.preference: dict[str, Any] = {}
         self.__dict__.update(values)
@@ -149,6 +151,7 @@ def parse(flags: list[Flag], arguments: list[str]) -> Options:
     names = {declared.name: declared for declared in flags}
     shorts = {declared.short: declared for declared in flags if declared.short}
     options = Options(**{declared.attribute: declared.start() for declared in flags})
+    options.shadowed = {declared.name for declared in flags if names[declared.name] is not declared}
 
     def set_flag(flag: Flag, text: str) -> None:
         options.given.add(flag.name)

@@ -1,0 +1,17 @@
+"""A command's own flag is not taken for the global flag of the same name."""
+
+from minik8s.cli.root import run
+from minik8s.cluster.operations import images
+from minik8s.cluster.state.home import Home
+
+
+def test_image_build_passes_its_user_to_the_image(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    Home("default").create()
+    Home("default").spec_file.write_text("{}")
+    calls = []
+    monkeypatch.setattr(images, "run", lambda *arguments: calls.append(str(arguments)) or 0)
+    assert run("image build", [str(tmp_path), "--tag=web", "--user=1234"]) == 0
+    assert "--user=1234" in calls[0]
+    assert run("image rm", ["web", "--user=1234"]) == 1
+    assert "--user does not apply" in capsys.readouterr().err
