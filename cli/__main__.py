@@ -31,7 +31,10 @@ def _explain(error: Exception) -> str:
     """Return the message for a failure that a file or a full disk explains, or an empty string for a bug."""
     from minik8s.cluster.state import disk
     from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
+    from minik8s.componentbase.host.userfile import EditError
 
+    if isinstance(error, EditError):
+        return str(error)
     if isinstance(error, MalformedConfig):
         return error.with_remedy()
     if disk.is_no_space(error):

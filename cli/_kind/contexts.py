@@ -12,12 +12,9 @@ from typing import Any
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home, root
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import wait
 from minik8s.componentbase.auth import kubeconfigfile
 from minik8s.componentbase.formats import yamlwriter
-from minik8s.componentbase.host import statefile
-
-_LOCK_TIMEOUT = 10.0
+from minik8s.componentbase.host import userfile
 
 
 def render(name: str, home: Home, *, internal: bool = False) -> dict[str, Any]:
@@ -57,7 +54,7 @@ def export(name: str, home: Home, explicit: str, *, internal: bool = False) -> N
     content = render(name, home, internal=internal)
     key = content["current-context"]
     paths = _paths(explicit)
-    with _editing(next(filter(Path.is_file, paths), paths[-1])) as document:
+    with _editing(next(filter(os.path.isfile, paths), paths[-1])) as document:
         check_free(name, explicit)
         _drop(document, key)
         for section in kubeconfigfile.SECTIONS:
@@ -68,7 +65,7 @@ def export(name: str, home: Home, explicit: str, *, internal: bool = False) -> N
 
 def remove(name: str, explicit: str) -> None:
     key = f"kind-{name}"
-    for path in filter(Path.is_file, _paths(explicit)):
+    for path in filter(os.path.isfile, _paths(explicit)):
         if _is_ours(_read(path), key):
             with _editing(path) as document:
                 _drop(document, key)
@@ -107,16 +104,10 @@ def _read(path: Path) -> dict[str, Any]:
 def _editing(path: Path) -> Iterator[dict[str, Any]]:
     """Yield a kubeconfig and write it back, holding the lock file that kubectl and kind use."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    lock = Path(f"{path}.lock")
-    for _ in wait.attempts(_LOCK_TIMEOUT):
-        with contextlib.suppress(FileExistsError):
-            lock.touch(exist_ok=False)
-            break
-    else:
-        raise ClusterError(f"{path} is locked: if no program is changing it, remove {lock}")
     try:
-        document = _read(path)
-        yield document
-        statefile.write(path.resolve(), yamlwriter.dump(document).encode())
-    finally:
-        lock.unlink()
+        with userfile.locked(path):
+            document = _read(path)
+            yield document
+            userfile.write(path, yamlwriter.dump(document).encode())
+    except userfile.EditError as error:
+        raise ClusterError(str(error)) from None

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import base64
 import os
+from collections.abc import Awaitable, Callable, Coroutine
+from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from minik8s.cli.printers import printing
-from minik8s.cli.util.errors import CliError, UsageError, print_error, write_error
+from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
 from minik8s.componentbase.auth import kubeconfigfile
 from minik8s.componentbase.formats import reader
-from minik8s.componentbase.host import statefile
+from minik8s.componentbase.host import userfile
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
 
 
 Document = dict[str, Any]
+_Options = TypeVar("_Options", bound="GlobalOptions")
 _SECTIONS = kubeconfigfile.SECTIONS
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo")
 _TRUTH = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
@@ -85,11 +88,23 @@ class Kubeconfig:
         if problem := kubeconfigfile.problem(document):
             _, message = problem
             raise CliError(f"{self.path} was not changed: {message}")
-        try:
-            self.path.parent.mkdir(parents=True, exist_ok=True)
-            statefile.write(self.path.resolve(), printing.dump_yaml(document).encode())
-        except OSError as error:
-            raise write_error(self.path, error) from None
+        userfile.write(self.path, printing.dump_yaml(document).encode())
+
+
+def _editing(
+    command: Callable[[Session, _Options], Awaitable[int]],
+) -> Callable[[Session, _Options], Coroutine[Any, Any, int]]:
+    """Decorate a command so that it holds the locks of all its kubeconfigs, from its first read to its last write."""
+
+    @wraps(command)
+    async def run(session: Session, options: _Options) -> int:
+        paths = _kubeconfig_paths(options)
+        if not any(map(os.path.exists, paths)):
+            Path(paths[-1]).parent.mkdir(parents=True, exist_ok=True)
+        with userfile.locked(*paths):
+            return await command(session, options)
+
+    return run
 
 
 def _kubeconfig_paths(options: GlobalOptions) -> list[str]:
@@ -131,6 +146,7 @@ async def current_context(session: Session, options: ConfigCurrentContextOptions
     return 0
 
 
+@_editing
 async def use_context(session: Session, options: ConfigUseContextOptions) -> int:
     config = Kubeconfig(options)
     name = _single_argument(options)
@@ -180,6 +196,7 @@ async def get_names(session: Session, options: ConfigGetNamesOptions) -> int:
     return 0
 
 
+@_editing
 async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
     """Delete a kubeconfig entry, for ``delete-cluster``, ``delete-context`` and ``delete-user``."""
     name = _single_argument(options)
@@ -197,6 +214,7 @@ async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
     return 0
 
 
+@_editing
 async def rename_context(session: Session, options: ConfigRenameContextOptions) -> int:
     """Rename a context, and also ``current-context``, which may be in another file."""
     if len(options.words) != 2:
@@ -221,6 +239,7 @@ async def rename_context(session: Session, options: ConfigRenameContextOptions) 
     return 0
 
 
+@_editing
 async def set_context(session: Session, options: ConfigSetContextOptions) -> int:
     """Create a context, or change the fields that the flags name."""
     config = Kubeconfig(options)
@@ -269,6 +288,7 @@ def _parent(body: Document, fields: list[str], path: str) -> Document:
     return body
 
 
+@_editing
 async def set_property(session: Session, options: ConfigSetOptions) -> int:
     if len(options.words) != 2:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
@@ -299,6 +319,7 @@ def _decoded(text: str) -> bytes:
         raise CliError("error decoding input value: it is not base64; --set-raw-bytes takes it as it is") from None
 
 
+@_editing
 async def unset_property(session: Session, options: ConfigUnsetOptions) -> int:
     """Remove a field, a whole cluster, context or user, or all the entries of a section."""
     path = _single_argument(options)
@@ -323,6 +344,7 @@ async def unset_property(session: Session, options: ConfigUnsetOptions) -> int:
     return 0
 
 
+@_editing
 async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int:
     """Create a cluster entry, or change the fields that the flags name."""
     name = _name_to_set(options, "cluster")
@@ -349,6 +371,7 @@ async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int
     return 0
 
 
+@_editing
 async def set_credentials(session: Session, options: ConfigSetCredentialsOptions) -> int:
     """Create a user entry, or change the fields that the flags name."""
     name = _name_to_set(options, "user")

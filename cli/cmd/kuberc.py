@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.printers import printing
 from minik8s.cli.util import kuberc
-from minik8s.cli.util.errors import CliError, write_error
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, require
-from minik8s.componentbase.host import statefile
+from minik8s.componentbase.host import userfile
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import KubercSetOptions, KubercViewOptions
@@ -48,6 +48,15 @@ async def set_entry(session: Session, options: KubercSetOptions) -> int:
     foreign = {flag for flags in _SECTIONS.values() for flag in flags} - _SECTIONS[options.section]
     if misplaced := options.given & foreign:
         raise CliError(f"--{min(misplaced)} should not be specified when --section={options.section}")
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    with userfile.locked(path):
+        userfile.write(Path(path), _edited(path, options).encode())
+    print(f"Updated {path}")
+    return 0
+
+
+def _edited(path: str, options: KubercSetOptions) -> str:
+    """Return the file's text after the change."""
     documents = (kuberc.documents(path) if os.path.exists(path) else []) or [dict(_EMPTY)]
     preference = kuberc.choose(documents, path)
     if preference["apiVersion"] != kuberc.API_VERSION:
@@ -57,13 +66,7 @@ async def set_entry(session: Session, options: KubercSetOptions) -> int:
     else:
         _set_command(preference, options)
     kuberc.validate(preference)
-    try:
-        Path(path).parent.mkdir(parents=True, exist_ok=True)
-        statefile.write(Path(path).resolve(), "---\n".join(map(printing.dump_yaml, documents)).encode())
-    except OSError as error:
-        raise write_error(path, error) from None
-    print(f"Updated {path}")
-    return 0
+    return "---\n".join(map(printing.dump_yaml, documents))
 
 
 def _set_command(preference: kuberc.Preference, options: KubercSetOptions) -> None:

@@ -5,6 +5,7 @@ import contextlib
 import logging
 import os
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,7 +15,7 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile
+from minik8s.componentbase.host import statefile, userfile
 
 if TYPE_CHECKING:
     from minik8s.cluster.certs.certificates import Pki  # imports the large cryptography library
@@ -95,27 +96,30 @@ def update(path: Path, content: dict[str, Any], former_name: str = "") -> None:
 
     The entries of the cluster ``former_name`` are removed. A file that is no kubeconfig is kept as ``NAME.damaged``.
     """
-    if not path.exists() or _holds(path, content):
+    if _holds(path, content):
+        return
+    if not os.path.lexists(path):
         save(path, content)
         return
     from minik8s.componentbase.auth import kubeconfigfile
 
-    try:
-        document = kubeconfigfile.read(str(path))
-    except kubeconfigfile.InvalidConfig as error:
-        aside = path.with_name(f"{path.name}.damaged")
-        statefile.write(aside, path.read_bytes())
-        log.warning("%s; wrote a new one, and kept the old one as %s", error, aside)
-        document = {}
-    except kubeconfigfile.ConfigError as error:
-        raise ClusterError(str(error)) from None
-    updated = _with_entries(_without_entries(document, former_name) if former_name else document, content)
-    if updated == document:
-        return
-    if updated == content and not path.is_symlink():
-        save(path, content)
-    else:
-        _write_yaml(path, updated)
+    with userfile.locked(path):
+        try:
+            document = kubeconfigfile.read(str(path)) if path.exists() else {}
+        except kubeconfigfile.InvalidConfig as error:
+            aside = path.with_name(f"{path.name}.damaged")
+            statefile.write(aside, path.read_bytes())
+            log.warning("%s; wrote a new one, and kept the old one as %s", error, aside)
+            document = {}
+        except kubeconfigfile.ConfigError as error:
+            raise ClusterError(str(error)) from None
+        updated = _with_entries(_without_entries(document, former_name) if former_name else document, content)
+        if updated == document:
+            return
+        if updated == content and not path.is_symlink():
+            userfile.write(path, _encode(content))
+        else:
+            _write_yaml(path, updated)
 
 
 def _with_entries(document: dict[str, Any], content: dict[str, Any]) -> dict[str, Any]:
@@ -153,31 +157,38 @@ def user_file() -> Path:
 
 def merge(target: Path, content: dict[str, Any]) -> None:
     """Add this cluster to the kubeconfig ``target`` and make it the current context, keeping all other entries."""
-    document = _with_entries(_read(target), content)
-    document["current-context"] = content["current-context"]
-    _write_yaml(target, document)
+    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with _editing(target):
+        document = _with_entries(_read(target), content)
+        document["current-context"] = content["current-context"]
+        _write_yaml(target, document)
+
+
+def reset(home: Home) -> None:
+    """Undo all changes to our entries in the cluster's kubeconfig, and select its context. Other entries stay."""
+    content = orjson.loads(home.own_kubeconfig.read_bytes())
+    with _editing():
+        update(home.kubeconfig, content, content["current-context"])
+    if not _holds(home.kubeconfig, content):
+        merge(home.kubeconfig, content)
 
 
 def renew(home: Home, content: dict[str, Any]) -> None:
     """Write the administrator's kubeconfigs, and update the credentials that ``--merge-kubeconfig`` copied into the
     user's files.
     """
-    before = _credentials(home.own_kubeconfig.read_bytes()) if home.own_kubeconfig.exists() else []
     # In a copy under another name, the original's entries would lead to the original.
     previous_name = _own_cluster(home).get("name", "")
-    update(home.kubeconfig, content, "" if previous_name == content["current-context"] else previous_name)
+    before = _credentials(home.own_kubeconfig.read_bytes()) if previous_name else []
+    with _editing():
+        update(home.kubeconfig, content, "" if previous_name == content["current-context"] else previous_name)
     save(home.kubeconfigs / OWN_KUBECONFIG, content)
-    after = _credentials(_encode(content))
-    changed = [(old, new) for old, new in zip(before, after, strict=False) if old != new]
-    if not changed:
-        return
-    for file in _user_files():
-        text = file.read_bytes()
-        renewed = text
-        for old, new in changed:
-            renewed = renewed.replace(old, new)
-        if renewed != text:
-            statefile.write(file.resolve(), renewed)
+    changed = [(old, new) for old, new in zip(before, _credentials(_encode(content)), strict=False) if old != new]
+    for file in _user_files() if changed else ():
+        try:
+            userfile.substitute(file, changed)
+        except userfile.EditError as error:
+            log.warning("%s; to renew its credentials afterwards, run up with --merge-kubeconfig", error)
 
 
 def _credentials(content: bytes) -> list[bytes]:
@@ -186,7 +197,9 @@ def _credentials(content: bytes) -> list[bytes]:
 
 
 def _user_files() -> set[Path]:
-    return {file for file in (user_file(), Path("~/.kube/config").expanduser()) if file.is_file()}
+    """Return the files into which a cluster may have been merged. One that we cannot read is not among them."""
+    files = (user_file(), Path("~/.kube/config").expanduser())
+    return {file for file in files if os.path.isfile(file) and os.access(file, os.R_OK, effective_ids=True)}
 
 
 def _own_cluster(home: Home) -> dict[str, Any]:
@@ -195,20 +208,60 @@ def _own_cluster(home: Home) -> dict[str, Any]:
         [entry] = orjson.loads(home.own_kubeconfig.read_bytes())["clusters"]
     except (OSError, ValueError, KeyError, TypeError):
         return {}
-    return dict(entry)
+    return dict(entry) if str(entry.get("name")).startswith("mk8s-") else {}
 
 
 def forget(home: Home) -> None:
-    """Remove a purged cluster's entries from the user's kubeconfig files, undoing ``--merge-kubeconfig``."""
+    """Remove a purged cluster's entries from the user's kubeconfig files, undoing ``--merge-kubeconfig``.
+
+    A file that cannot be edited stays as it is, with a warning.
+    """
     entry = _own_cluster(home)
     if not entry:
         return
     for file in _user_files():
         is_purged_too = file.resolve().is_relative_to(home.path.resolve())
         if not is_purged_too and entry["name"] in file.read_text(errors="replace"):
-            unmerge(file, entry)
+            try:
+                unmerge(file, entry)
+            except (ClusterError, OSError) as error:
+                log.warning("%s stays in %s: %s", entry["name"], file, error)
+                continue
             with contextlib.suppress(ClusterError, OSError, KeyError):  # merged before there was an API load balancer
                 unmerge(file, {**entry, "cluster": {**entry["cluster"], "server": Spec.load(home).api_url()}})
+
+
+def release_added(home: Home) -> list[str]:
+    """Before a purge, return the names of the cluster's kubeconfigs to which somebody added a cluster or a user.
+
+    Our own entries are removed from them. A file that cannot be parsed counts if it may hold credentials.
+    """
+    ours = {f"mk8s-{home.name}", _own_cluster(home).get("name", "")} - {""}
+    added = []
+    for name in ("kubeconfig", "kubeconfig-remote", "kubeconfig.damaged", "kubeconfig-remote.damaged"):
+        file = home.path / name
+        if file.is_symlink() or not file.is_file():  # a purge keeps what is behind a link
+            continue
+        try:
+            if not _others(file, ours):
+                continue
+            with userfile.locked(file):
+                _write_yaml(file, _others(file, ours))
+        except ClusterError:
+            if b"user" not in file.read_bytes():
+                continue
+        except OSError as error:
+            log.warning("the cluster's entries stay in %s: %s", file, error)
+        added.append(name)
+    return added
+
+
+def _others(path: Path, ours: set[str]) -> dict[str, Any]:
+    """Return a kubeconfig without the entries of the clusters ``ours``; empty if no cluster or user is left."""
+    document = _read(path)
+    for name in ours:
+        document = _without_entries(document, name)
+    return document if document["clusters"] or document["users"] else {}
 
 
 def unmerge(target: Path, ours: dict[str, Any]) -> None:
@@ -216,11 +269,22 @@ def unmerge(target: Path, ours: dict[str, Any]) -> None:
 
     Nothing is removed if the file's entry has the same name but another server or CA.
     """
-    document = _read(target)
-    for entry in document.get("clusters") or []:
-        has_our_fields = ours["cluster"].items() <= entry["cluster"].items()
-        if entry["name"] == ours["name"] and has_our_fields:
-            _write_yaml(target, _without_entries(document, ours["name"]))
+    with _editing(target):
+        document = _read(target)
+        for entry in document.get("clusters") or []:
+            has_our_fields = ours["cluster"].items() <= entry["cluster"].items()
+            if entry["name"] == ours["name"] and has_our_fields:
+                _write_yaml(target, _without_entries(document, ours["name"]))
+
+
+@contextlib.contextmanager
+def _editing(*paths: Path) -> Iterator[None]:
+    """Hold the locks of these files, and turn a refused edit within the block into a ClusterError."""
+    try:
+        with userfile.locked(*paths):
+            yield
+    except userfile.EditError as error:
+        raise ClusterError(str(error)) from None
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -237,6 +301,4 @@ def _read(path: Path) -> dict[str, Any]:
 def _write_yaml(path: Path, document: dict[str, Any]) -> None:
     from minik8s.componentbase.formats import yamlwriter
 
-    path = path.resolve()  # keep a symlink intact
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    statefile.write(path, yamlwriter.dump(document, sort_keys=False).encode())
+    userfile.write(path, yamlwriter.dump(document, sort_keys=False).encode())

@@ -137,7 +137,7 @@ def _purge(home: Home, progress: Progress) -> None:
     if home.temporary:
         remove_folder(home.path)
         return
-    for note in Inventory(home).remove():
+    for note in Inventory(home).remove(added_to=kubeconfig.release_added(home)):
         progress.note(note)
 
 

@@ -16,7 +16,7 @@ import os
 import re
 import shutil
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from fnmatch import translate
 from functools import cache
 from pathlib import Path
@@ -199,11 +199,15 @@ class Inventory:
 
     # -- removal --
 
-    def remove(self, folder: str = "") -> list[str]:
-        """Delete what the cluster created in ``folder``, by default all. Return a note on each thing that stays."""
+    def remove(self, folder: str = "", *, added_to: Iterable[str] = ()) -> list[str]:
+        """Delete what the cluster created in ``folder``, by default all. Return a note on each thing that stays.
+
+        The files ``added_to`` stay, since they hold something of the user's.
+        """
         self.unmount(folder)
         kept = {name: "was not created by the cluster" for name, kind in self.entries.items() if kind is Kind.FOREIGN}
         kept |= dict.fromkeys(self._record.get("found", ()), "was there before the cluster")
+        kept |= dict.fromkeys(added_to, "has entries that are not the cluster's")
         # A store's disk is one cluster's, and a store that stayed on it would come back with the next `up`.
         kept |= {name: "is a mount point" for name, _ in self._mounts() if name != "etcd"}
         notes: list[str] = []

@@ -14,6 +14,7 @@ from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
+from minik8s.componentbase.host import userfile
 from minik8s.kubeclient import Config
 
 
@@ -192,3 +193,76 @@ def test_unreadable_kubeconfig_is_kept_beside_the_new_one(pki: Pki, home: Home, 
     assert yaml.safe_load(home.kubeconfig.read_text()) == content(pki)
     assert (home.path / "kubeconfig.damaged").read_text() == "users: ["
     assert "kubeconfig.damaged" in caplog.text
+
+
+def test_purge_keeps_what_was_added_to_the_clusters_kubeconfig_and_so_does_the_next_cluster(pki, home, monkeypatch):
+    monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
+    expected = customize(home.kubeconfig)
+    for section in ("clusters", "users", "contexts"):
+        del expected[section][0]
+    for _ in range(2):
+        inventory.record(home)
+        kubeconfig.renew(home, content(pki))
+        down("demo", Progress(), purge=True)
+        assert os.listdir(home.path) == ["kubeconfig"]
+        assert yaml.safe_load(home.kubeconfig.read_text()) == expected
+
+
+@pytest.mark.parametrize(("text", "left"), [("users: [{token: t", ["kubeconfig.damaged"]), ("\0", [])])
+def test_purge_keeps_a_damaged_kubeconfig_that_may_hold_credentials(pki, home, monkeypatch, text, left):
+    monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
+    inventory.record_location(home)
+    home.kubeconfig.write_text(text)
+    kubeconfig.renew(home, content(pki))
+    down("demo", Progress(), purge=True)
+    assert [path.name for path in home.path.glob("*")] == left
+
+
+def test_locked_kubeconfig_of_the_user_stops_neither_a_renewal_nor_a_purge(pki, home, monkeypatch, caplog):
+    monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
+    monkeypatch.setattr(userfile, "_LOCK_TIMEOUT", 0)
+    inventory.record_location(home)
+    path = kubeconfig.user_file()
+    kubeconfig.merge(path, content(pki))
+    merged = path.read_text()
+    Path(f"{path}.lock").touch()
+    with pytest.raises(ClusterError, match="is locked"):
+        kubeconfig.merge(path, content(pki, "other"))
+    pki.certificate("admin").unlink()
+    pki.ensure(Request("admin", "kubernetes-admin", organizations=("system:masters",), client=True))
+    kubeconfig.renew(home, content(pki))
+    down("demo", Progress(), purge=True)
+    assert not home.path.exists()
+    assert path.read_text() == merged
+    assert "--merge-kubeconfig" in caplog.text
+    assert f"mk8s-demo stays in {path}" in caplog.text
+
+
+def test_reset_undoes_changes_to_our_entries_and_keeps_the_others(pki, home):
+    customize(home.kubeconfig)
+    kubeconfig.reset(home)
+    config = Config.load(str(home.kubeconfig))
+    assert (config.server, config.namespace) == ("https://127.0.0.1:6443", "default")
+    assert Config.load(str(home.kubeconfig), "work").token == "t"
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("directory_mode", "file_mode"), [(0o700, 0o600), (0o755, 0o600), (0o755, 0o644)])
+def test_a_kube_directory_of_root_does_not_stop_a_purge(pki, home, tmp_path, directory_mode, file_mode):
+    path = kubeconfig.user_file()
+    kubeconfig.merge(path, content(pki))
+    path.parent.chmod(directory_mode)
+    path.chmod(file_mode)
+    for owned in (tmp_path, home.path.parent, home.path, home.kubeconfigs, home.own_kubeconfig):
+        os.chown(owned, 4321, 4321)
+    if (child := os.fork()) == 0:
+        try:
+            os.chroot(tmp_path)  # its parents are closed to other users
+            os.environ["HOME"] = "/"
+            os.setuid(4321)
+            kubeconfig.forget(Home("demo", Path("/home")))
+            os._exit(0)
+        finally:
+            os._exit(1)
+    assert os.waitpid(child, 0)[1] == 0
+    assert "mk8s-demo" in path.read_text()

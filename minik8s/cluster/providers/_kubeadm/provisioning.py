@@ -23,7 +23,7 @@ from minik8s.cluster.providers._kubeadm.nodefiles import File
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile
+from minik8s.componentbase.host import statefile, userfile
 
 
 def provision(spec: Spec, home: Home, progress: Progress) -> None:
@@ -128,10 +128,7 @@ def _write_files(spec: Spec, home: Home, node: str, flags: dict[str, Flags], pro
 def _follow_move(file: Path, moves: dict[str, str]) -> None:
     """Replace the former subnet and directory in a file that the administrator changed: they may be another's now."""
     if moves and file.is_file():
-        content = file.read_bytes()
-        for old, new in moves.items():
-            content = content.replace(os.fsencode(old), os.fsencode(new))
-        statefile.write(file, content, mode=file.stat().st_mode & 0o777)
+        userfile.substitute(file, ((os.fsencode(old), os.fsencode(new)) for old, new in moves.items()))
 
 
 def _write_unchanged(files: dict[str, File], previous: dict[str, str], *, durable: bool) -> set[str]:

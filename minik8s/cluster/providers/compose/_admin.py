@@ -61,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
         try:
             write_kubeconfig(content, exported)
         except OSError as error:
-            print(f"no kubeconfig beside the Compose file: {error.strerror}", flush=True)
+            print(f"no kubeconfig beside the Compose file: {error.strerror or error}", flush=True)
             usage_hint = f"docker compose exec -T admin cat {options.kubeconfig} > FILE && export KUBECONFIG=FILE"
         message = _NEXT_STEPS.format(nodes=options.nodes.replace(",", ", "), use=usage_hint)
         return process.run(_serve(options, content, message + _other_clone_note(options.pods / "project-directory")))

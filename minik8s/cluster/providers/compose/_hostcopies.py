@@ -5,7 +5,6 @@ Such a cluster has no process on the host. So ``up`` records in the project whic
 """
 
 import base64
-import os
 import socket
 import sys
 from http import HTTPStatus
@@ -16,7 +15,7 @@ import orjson
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.providers.compose._containers import engine, run_once
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import statefile
+from minik8s.componentbase.host import statefile, userfile
 
 _RECORD = "credential-copies.json"
 _MOUNT = "/mnt/host"
@@ -69,15 +68,10 @@ def _replace_credentials(project: Path, issued: Path, file: Path) -> None:
     """Replace the recorded credentials in ``file``, as base64 or as PEM. Its other text, owner and mode stay."""
     if file.is_symlink() or not file.is_file():
         return
-    content = file.read_bytes()
-    renewed = content
-    for old, new in zip(_recorded(project)["credentials"], _credentials(issued), strict=True):
-        renewed = renewed.replace(old.encode(), new.encode()).replace(base64.b64decode(old), base64.b64decode(new))
-    if renewed != content:
-        status = file.stat()
-        with statefile.writing(file, mode=status.st_mode & 0o777) as replacement:
-            os.fchown(replacement.fileno(), status.st_uid, status.st_gid)
-            replacement.write(renewed)
+    pairs = list(zip(_recorded(project)["credentials"], _credentials(issued), strict=True))
+    encoded = [(old.encode(), new.encode()) for old, new in pairs]
+    decoded = [(base64.b64decode(old), base64.b64decode(new)) for old, new in pairs]
+    userfile.substitute(file, encoded + decoded)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Writes and removes the kubeconfig beside the Compose file, which the user may have changed."""
 
+import contextlib
 import errno
 import os
 from pathlib import Path
@@ -9,19 +10,22 @@ import orjson
 
 from minik8s.cluster.certs.kubeconfig import update
 from minik8s.componentbase.auth import kubeconfigfile
+from minik8s.componentbase.host import userfile
 
 
 def write_kubeconfig(content: bytes, target: Path) -> None:
-    """Write our entries into the kubeconfig, owned by the owner of its directory. Raises OSError, also if an unrelated
-    file has that name.
+    """Write our entries into the kubeconfig. A new one belongs to the owner of its directory. Raises OSError, also if an
+    unrelated file has that name.
     """
     kubeconfig = orjson.loads(content)
     names = [cluster["name"] for cluster in _read_kubeconfig(target).get("clusters") or []]
-    if os.path.lexists(target) and kubeconfig["current-context"] not in names:
+    is_new = not os.path.lexists(target)
+    if not is_new and kubeconfig["current-context"] not in names:
         raise FileExistsError(errno.EEXIST, "another file has that name")
     update(target, kubeconfig)
-    owner = target.parent.stat()
-    os.chown(target, owner.st_uid, owner.st_gid, follow_symlinks=False)
+    if is_new:
+        owner = target.parent.stat()
+        os.chown(target, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
 
 def _read_kubeconfig(path: Path) -> dict[str, Any]:
@@ -36,5 +40,6 @@ def _read_kubeconfig(path: Path) -> dict[str, Any]:
 
 def remove_kubeconfig(content: bytes, target: Path) -> None:
     """Remove the kubeconfig, unless the user has changed it."""
-    if _read_kubeconfig(target) == orjson.loads(content):
-        target.unlink()
+    with contextlib.suppress(userfile.EditError), userfile.locked(target):  # whoever holds the lock is changing it
+        if _read_kubeconfig(target) == orjson.loads(content):
+            target.unlink()

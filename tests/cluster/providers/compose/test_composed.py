@@ -40,13 +40,16 @@ def test_compose_removes_only_an_unchanged_kubeconfig_and_keeps_the_users_change
     assert yaml.safe_load(target.read_text()) == changed
 
 
-def test_compose_kubeconfig_is_private_to_the_directorys_owner(tmp_path: Path) -> None:
+def test_compose_kubeconfig_is_private_until_the_user_shares_it(tmp_path: Path) -> None:
     target = tmp_path / "kubeconfig"
-    target.write_text("clusters:\n- name: mk8s-compose\n")  # as kubectl config writes
     write_kubeconfig(OURS, target)
-    assert yaml.safe_load(target.read_bytes()) == yaml.safe_load(OURS)
     assert target.stat().st_mode & 0o777 == 0o600
     assert target.stat().st_uid == tmp_path.stat().st_uid
+    target.write_text("clusters:\n- name: mk8s-compose\n")  # as kubectl config writes
+    target.chmod(0o640)
+    write_kubeconfig(OURS, target)
+    assert yaml.safe_load(target.read_bytes()) == yaml.safe_load(OURS)
+    assert target.stat().st_mode & 0o777 == 0o640
 
 
 @pytest.mark.parametrize(
