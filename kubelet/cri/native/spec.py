@@ -25,7 +25,7 @@ A launch spec holds only builtin types, because it is sent with ``marshal``. The
     readonly_paths      paths to make read-only
     seccomp             the compiled BPF filter; empty for none
     capabilities        a bit mask
-    set_groups          whether ids other than 0 are available
+    set_groups          whether more than one id is available
     log                 the path of the log file
     log_limits          (maximum size of a log file, number of files kept)
 

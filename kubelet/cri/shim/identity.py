@@ -113,7 +113,7 @@ def capability_mask(add: list[str], drop: list[str]) -> int:
     return mask
 
 
-def _table(path: str) -> list[list[str]]:
+def read_table(path: str) -> list[list[str]]:
     """Read a passwd or group file into rows. It is untrusted, so a FIFO in its place must not block."""
     try:
         fd = posix.open(path, posix.O_RDONLY | posix.O_NONBLOCK | posix.O_CLOEXEC)
@@ -165,7 +165,7 @@ def _find_user(name: str) -> tuple[int, int, str, str]:
     gid = 0
     login = ""
     home = "/"
-    for row in _table("/etc/passwd"):
+    for row in read_table("/etc/passwd"):
         if len(row) < 6:
             continue
         row_login, _password, row_uid, row_gid, _comment, row_home, *_ = row
@@ -184,7 +184,7 @@ def _find_user(name: str) -> tuple[int, int, str, str]:
 def _groups() -> list[tuple[str, int, list[str]]]:
     """Return the name, gid and members of each valid entry in ``/etc/group``."""
     groups = []
-    for name, _password, *fields in _table("/etc/group"):
+    for name, _password, *fields in read_table("/etc/group"):
         gid = _number(fields[0]) if fields else None
         if gid is not None:
             groups.append((name, gid, fields[1].split(",") if len(fields) > 1 else []))

@@ -14,7 +14,7 @@ The launch spec is a dict, which ``minik8s.kubelet.cri.native.spec`` builds and 
 - ``sandbox`` is the pid of the pod's pause process, and ``join`` names the namespaces to share with it.
 - ``target`` is the pid of a container whose PID namespace to join, or 0.
 - ``users`` is the first host uid of the pod's own user namespace, or 0 if it has none.
-- ``set_groups`` says whether ids other than 0 are available.
+- ``set_groups`` says whether more than one id is available. If not, see :mod:`.singleuser`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ import stat
 import sys
 from posixpath import dirname, join, normpath
 
-from . import handshake, identity, rootfs, subids, syscalls, users
+from . import handshake, identity, rootfs, singleuser, syscalls, users
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -60,11 +60,14 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
         flags = 0
         shm = -1
         sources = None
+        nested = None
         if spec["mode"] != "plain":
             sandbox = spec["sandbox"]
             if spec["mode"] == "user":
                 _join_namespaces(sandbox, ["user"])
                 syscalls.unshare(syscalls.CLONE_NEWNS)  # we could not re-enter the host's
+            if is_single_user(spec):
+                nested = singleuser.create()
             if spec["shm"]:
                 shm = rootfs.sandbox_shm(sandbox)
             if spec["users"]:
@@ -84,14 +87,15 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
         posix.setsid()
         if spec["mode"] != "plain":
             rootfs.build(spec, shm, sources, lambda text: handshake.note(sync, text))
-            close_all_but(sync)  # the mounts and mount points that building has opened
+            # The mounts and mount points that building has opened
+            close_all_but(sync, *(nested.descriptors if nested else ()))
             _new_keyring(sync)
         if spec["tty"]:
             _open_terminal(spec, sync)
         _make_directories(spec["cwd"] or "/")
         if spec["mode"] != "plain":
             rootfs.finish(spec)
-        _restrict_and_exec(spec, _assume_identity(spec, sync))
+        _restrict_and_exec(spec, _assume_identity(spec, nested, sync))
     except BaseException as error:
         _fail(sync, error)
 
@@ -102,8 +106,9 @@ def process(spec: dict[str, Any], target: int, sync: _socket.socket, stdio: tupl
         _enter_cgroups(spec["cgroups"])
         _set_oom_score(spec["oom_score_adj"], sync)
         _isolate_from_monitor(sync, stdio)
+        nested = singleuser.join_pod_of(target) if is_single_user(spec) else None
         if spec["mode"] != "plain":
-            kinds = ["user"] if "user" in spec["join"] else []
+            kinds = ["user"] if "user" in spec["join"] and not nested else []
             if spec["users"]:
                 _chown_stdio(spec["users"], spec["users"])
             _join_namespaces(
@@ -114,7 +119,7 @@ def process(spec: dict[str, Any], target: int, sync: _socket.socket, stdio: tupl
             _new_keyring(sync)
         if spec["tty"]:
             _open_terminal(spec, sync)
-        environment = _assume_identity(spec)
+        environment = _assume_identity(spec, nested)
         # The second process closes the socket at once: a copy held by the pod would delay the response.
         error_read, error_write = posix.pipe2(posix.O_CLOEXEC | posix.O_NONBLOCK)
         if syscalls.clone_sibling(syscalls.CLONE_VFORK):  # returns when the clone has exec'd or exited
@@ -133,6 +138,11 @@ def process(spec: dict[str, Any], target: int, sync: _socket.socket, stdio: tupl
     except BaseException as error:
         posix.write(error_write, format_error(error).encode(errors="replace"))
         posix._exit(EXIT_LAUNCH_FAILED)
+
+
+def is_single_user(spec: dict[str, Any]) -> bool:
+    """Return whether the container is rootless and has no subordinate ids."""
+    return spec["mode"] == "user" and not spec["set_groups"]
 
 
 def format_error(error: BaseException) -> str:
@@ -156,11 +166,12 @@ def _isolate_from_monitor(sync: _socket.socket, stdio: tuple[int, int, int]) -> 
     close_all_but(sync)
 
 
-def close_all_but(sync: _socket.socket) -> None:
-    """Close every file descriptor except stdin, stdout, stderr and the socket ``sync``."""
-    sync_fd = sync.fileno()
-    syscalls.close_range(3, sync_fd)
-    syscalls.close_range(sync_fd + 1, _MAX_DESCRIPTORS)
+def close_all_but(sync: _socket.socket, *others: int) -> None:
+    """Close every file descriptor except stdin, stdout, stderr, the socket ``sync`` and ``others``."""
+    first = 3
+    for kept in sorted((sync.fileno(), *others, _MAX_DESCRIPTORS)):
+        syscalls.close_range(first, kept)
+        first = kept + 1
 
 
 def write(path: str, text: str) -> None:
@@ -256,7 +267,9 @@ def reset_signals() -> None:
     _signal.pthread_sigmask(_signal.SIG_SETMASK, [])
 
 
-def _assume_identity(spec: dict[str, Any], sync: _socket.socket | None = None) -> dict[str, str]:
+def _assume_identity(
+    spec: dict[str, Any], nested: singleuser.Namespace | None, sync: _socket.socket | None = None
+) -> dict[str, str]:
     """Switch to the container's user, capabilities and working directory, and return its environment. The user is
     reported over the handshake socket ``sync``, if given.
     """
@@ -270,7 +283,7 @@ def _assume_identity(spec: dict[str, Any], sync: _socket.socket | None = None) -
         posix.chdir(cwd)  # as in runc: first as root, then as the user, who may be the only one allowed to
     except PermissionError:
         entered = False
-    home = spec["cwd"] if spec["mode"] == "plain" else _switch_user(spec, sync)
+    home = spec["cwd"] if spec["mode"] == "plain" else _switch_user(spec, nested, sync)
     if not environment.get("HOME"):
         environment["HOME"] = home
     if not entered:
@@ -282,11 +295,11 @@ def _assume_identity(spec: dict[str, Any], sync: _socket.socket | None = None) -
     return environment
 
 
-def _switch_user(spec: dict[str, Any], sync: _socket.socket | None) -> str:
+def _switch_user(spec: dict[str, Any], nested: singleuser.Namespace | None, sync: _socket.socket | None) -> str:
     """Take on the container's user, groups and capabilities; returns the user's home directory."""
     uid, gid, groups, home = identity.resolve(spec["user"], spec["group"], spec["groups"], strict=spec["strict_groups"])
-    if not spec["set_groups"] and (uid or gid):
-        raise OSError(22, f"{f'user {uid}' if uid else f'group {gid}'}: {subids.ADVICE}")
+    if nested:
+        nested.enter(uid, gid)
     if unmapped := [number for number in (uid, gid, *groups) if number >= users.COUNT]:
         if spec["users"]:
             raise OSError(

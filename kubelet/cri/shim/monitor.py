@@ -67,9 +67,10 @@ class Monitor:
         self.listener: Any = None
         self.log = LogFile(spec["log"], *spec["log_limits"])
         self.log_failed = False
-        self.single_user = spec["mode"] == "user" and not spec["set_groups"]
+        self.single_user = launch.is_single_user(spec)
         self.output_tail = b""  # with single_user: the end of the output, for a message that is written in pieces
-        self.needs_subids = False
+        self.failed_change = b""  # with single_user: the line that reports a failed chown or setuid
+        self.is_root = True
         self.pid = 0
         self.started_at = 0
         self.stdin = -1
@@ -208,6 +209,7 @@ class Monitor:
             if report.master >= 0 and self.master < 0:
                 self.master = report.master
             if report.user:
+                self.is_root = report.user.startswith("0 ")
                 self._record_user(report.user)
             if report.note:
                 self._note(report.note)
@@ -254,9 +256,9 @@ class Monitor:
         except OSError:  # EIO: the last slave of the terminal was closed
             data = b""
         self._log(stream, data)
-        if self.single_user and not self.needs_subids:
+        if self.single_user and not self.failed_change:
             self.output_tail = self.output_tail[-256:] + data
-            self.needs_subids = subids.explains(self.output_tail)
+            self.failed_change = subids.failure(self.output_tail)
         if not data:
             self._unwatch(fd)
             del self.outputs[fd]
@@ -409,8 +411,8 @@ class Monitor:
         for stream in list(self.outputs.values()):
             self._log(stream, b"")
         self.exit["oom"] = self._oom_killed()
-        failed = self.exit["code"] and self.needs_subids
-        message = f"it failed to change an owner, user or group: {subids.ADVICE}" if failed else ""
+        failed = self.exit["code"] and self.failed_change
+        message = subids.message(self.spec, self.failed_change, is_root=self.is_root) if failed else ""
         self._record_exit(self.exit["code"], message, oom=self.exit["oom"], finished_at=self.exit["finished_at"])
         self.execs.finish()
         self._broadcast(self.exit)

@@ -56,6 +56,9 @@ async def main():
                 break
             await asyncio.sleep(0.01)
         said[name] = {"log": log, "message": status.message}
+        if "exec" in case:
+            output, errors, _ = await runtime.exec_sync(container, ["sh", "-c", case["exec"]], 60)
+            said[name]["exec"] = (output + errors).decode().split()
         pids.append(runtime._node.records.containers[container].pid)
     await runtime.close()
     said["left"] = purge(root) + [pid for pid in pids if start_time(pid)]
@@ -120,16 +123,46 @@ def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
     assert said["left"] == [], "a server that dropped its privileges ends with its node"
 
 
-def test_without_subordinate_ids_the_status_says_what_to_install(home):
+def test_without_subordinate_ids_a_container_has_any_one_user(home):
+    serve = "id -u; id -g; stat -c %u:%g /home/app; echo > /dev/stdout; echo serving; exec sleep 600"
+    look = "id -u; id -g; grep CapEff /proc/self/status; ls /proc/1/root/home; ls /proc/self/fd"
+    restricted = {
+        "run_as_user": 101,
+        "no_new_privs": True,
+        "drop_capabilities": ["ALL"],
+        "seccomp_profile": "runtime/default",
+    }
     cases = {
+        "server": {"command": ["sh", "-c", serve], "security": restricted, "exec": look},
+        "root": {"command": ["sh", "-c", "echo serving; exec sleep 600"], "exec": "id -u; grep -c . /proc/1/uid_map"},
+        "node": {
+            "command": ["sh", "-c", "echo serving; exec sleep 600"],
+            "network": "NODE",
+            "security": restricted,
+            "exec": "id -u",
+        },
+        "group": {"command": ["sh", "-c", "id -u; id -g"], "security": {"run_as_group": 101}},
+        "high": {"command": ["id", "-u"], "security": {"run_as_user": 1000660000}, "tty": True},
+        "capable": CAPABLE,
         "entrypoint": {"args": ["true"]},
-        "user": {"command": ["id"], "security": {"run_as_user": 101}},
-        "group": {"command": ["id"], "security": {"run_as_group": 101}},
+        "other": {"command": ["chown", "5", "/data"], "security": {"run_as_user": 101}},
         "unrelated": {"command": ["sh", "-c", "stat -c %a /tmp; exit 1"]},
         "sys": {"command": SYS},
     }
     said = run(home, cases, subordinate_ids=False)
-    for name in ("entrypoint", "user", "group"):
-        assert "apt-get install uidmap" in said[name]["message"], name
+    assert said["server"]["log"] == ["101", "101", "101:101", "", "serving"]
+    assert said["server"]["exec"] == ["101", "101", "CapEff:", "0000000000000000", "app", "0", "1", "2", "3"]
+    assert said["root"]["exec"] == ["0", "1"]
+    assert said["node"]["exec"] == ["101"]
+    assert said["group"]["log"] == ["0", "101"]
+    assert said["high"]["log"][0] == "1000660000"
+    assert said["capable"]["log"] == ["CapEff:\t0000000000000400"]
+    assert (
+        "runAsUser: 101 (the image's user app), or get subordinate ids with mk8s doctor --fix"
+        in said["entrypoint"]["message"]
+    )
+    assert "mk8s doctor --fix" in said["other"]["message"]
+    assert "runAsUser" not in said["other"]["message"]
     assert said["unrelated"] == {"log": ["1777"], "message": ""}
     assert_read_only(said["sys"]["log"])
+    assert said["left"] == []
