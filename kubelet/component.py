@@ -72,6 +72,7 @@ from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.volumes import propagation
 from minik8s.kubelet.volumes.manager import VolumeManager
 from minik8s.kubelet.volumes.nodefiles import NodeFiles
+from minik8s.kubelet.volumes.ownership import has_one_id
 from minik8s.kubelet.volumes.pvc import ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
 
@@ -374,6 +375,10 @@ class Kubelet:
         await self._start_runtime()
         if self._secrets_in_memory:
             self.volumes.keep_secrets_in_memory(self.options.runtime_endpoint)
+        if self.layout.on_disk and self.layout.volume_owners.exists() and not has_one_id():
+            from minik8s.kubelet.volumes import handover  # only once, after gaining subordinate ids
+
+            await asyncio.to_thread(handover.hand_over, self.layout)
         await self.cache.relist()
         runtime_name, _ = await self.runtime.version()
         dispatcher, housekeeping, shutdown_server = self._new_pod_sync(runtime_name)

@@ -28,6 +28,7 @@ class Layout:
         self.plugin_sockets = self.root / "plugins_registry"  # plugin registration sockets
         self.csi = self.root / "plugins" / "kubernetes.io" / "csi"  # staged CSI volumes
         self.devices = self.root / "dra_manager_state"  # the checkpoint of prepared DRA claims
+        self.volume_owners = self.root / "volume_owner_state"  # who wrote to volumes, without subordinate ids
         self.shutdown_socket = self.root / "shutdown.sock"  # where mk8s down asks for the pods to be stopped
         self.cri_socket = self.root / "cri.sock"  # where crictl reaches the native runtime
         self.seccomp = self.root / "seccomp"  # localhostProfile files, installed by the administrator

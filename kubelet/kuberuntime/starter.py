@@ -26,6 +26,7 @@ from minik8s.kubelet.kuberuntime.interruptible import Interruptible
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.volumes.ownership import has_one_id
 
 
 class ContainerStarter:
@@ -117,6 +118,10 @@ class ContainerStarter:
         await self._cache.refresh(sandbox_id, container_id)
         if self._layout.on_disk and (started := self._cache.container(container_id)):
             loglinks.add(self._layout, started)  # the link in /var/log/containers, for log collectors
+            if started.user and has_one_id():
+                from minik8s.kubelet.volumes import handover  # only without subordinate ids
+
+                handover.record(self._layout, pod, name, config.mounts, started.user)
         record_event("Normal", "Started", f"Started container {name}")
         await self._run_post_start_hook(pod, container, container_id, record_event, interruptible)
         await self._stopper.drop_old_runs(uid, name)

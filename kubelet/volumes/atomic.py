@@ -44,7 +44,7 @@ def write(directory: Path, payload: Payload, *, group: int | None = None) -> boo
         payload = {name: replace(file, mode=file.mode | 0o440) for name, file in payload.items()}
     data = directory / _DATA
     current = _current(directory)
-    if current is not None and _has_payload(current, payload):
+    if current is not None and _has_payload(current, payload, group):
         return False
     new_directory = directory / f"..{time.strftime('%Y_%m_%d_%H_%M_%S', time.gmtime())}.{secrets.randbelow(10**9):09d}"
     new_directory.mkdir(mode=0o755)
@@ -101,16 +101,20 @@ def _current(directory: Path) -> Path | None:
         return None
 
 
-def _has_payload(current: Path, payload: Payload) -> bool:
+def _has_payload(current: Path, payload: Payload, group: int | None) -> bool:
     present_files = {
         str(Path(folder, name).relative_to(current)) for folder, _, names in os.walk(current) for name in names
     }
     if present_files != set(payload):
         return False
-    return all(
-        (current / name).read_bytes() == file.data and (current / name).stat().st_mode & 0o7777 == file.mode
-        for name, file in payload.items()
-    )
+    return all(_has_file(current / name, file, group) for name, file in payload.items())
+
+
+def _has_file(path: Path, file: File, group: int | None) -> bool:
+    info = path.stat()
+    has_user = file.user in (None, info.st_uid) or os.geteuid() != 0
+    has_group = group in (None, info.st_gid)
+    return has_user and has_group and stat.S_IMODE(info.st_mode) == file.mode and path.read_bytes() == file.data
 
 
 def make_mount_point(directory: Path, relative: Path, *, is_directory: bool) -> None:

@@ -26,7 +26,7 @@ from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.volumes import _memory, _nested, _secrets, atomic, envfile, hostpath, mounting, payload, subpath
 from minik8s.kubelet.volumes._nested import Backing, Planned
-from minik8s.kubelet.volumes.ownership import may_assign
+from minik8s.kubelet.volumes.ownership import has_one_id, may_assign
 from minik8s.kubelet.volumes.payload import DEFAULT_MODE, VolumeError
 from minik8s.kubelet.volumes.pvc import ClaimError, ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
@@ -188,7 +188,10 @@ class VolumeManager:
         # The modes of upstream's emptyDir and tmpfs. Containers mount it read-only.
         path.chmod(0o777 if plugin == "configmap" else 0o1777)
         group = fs_group(pod)
-        if group is None or may_assign(group, "gid"):
+        if has_one_id():  # the container owns the files, and ssh and PostgreSQL refuse an own key that others may read
+            owned = {name: replace(file, mode=file.mode | 0o400, user=None) for name, file in files.items()}
+            atomic.write(path, owned)
+        elif group is None or may_assign(group, "gid"):
             if group is not None:
                 os.chown(path, -1, group)
                 path.chmod(path.stat().st_mode | stat.S_ISGID)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Literal
 
 from minik8s.apimachinery import v1
+from minik8s.componentbase.host import system
 from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.volumes.payload import VolumeError
 
@@ -30,6 +31,11 @@ def may_assign(id: int, kind: Literal["uid", "gid"]) -> bool:
     return any(id in mapped for mapped in _mapped(kind))
 
 
+def has_one_id() -> bool:
+    """Return whether this is a rootless cluster without subordinate ids, in which each container owns every file."""
+    return system.LINUX and sum(map(len, _mapped("uid"))) == 1
+
+
 @cache
 def _mapped(kind: str) -> list[range]:
     rows = (line.split() for line in Path(f"/proc/self/{kind}_map").read_text().splitlines())
@@ -40,7 +46,7 @@ async def set_volume_ownership(pod: v1.Pod, path: Path) -> None:
     """Apply the pod's ``fsGroup``, if it has one, to a volume according to its ``fsGroupChangePolicy``."""
     context = pod["spec"].get("securityContext") or {}
     group = context.get("fsGroup")
-    if group is None:
+    if group is None or has_one_id():
         return
     if may_assign(group, "gid"):
         on_mismatch_only = context.get("fsGroupChangePolicy") == "OnRootMismatch"

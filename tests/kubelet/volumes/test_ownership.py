@@ -1,4 +1,4 @@
-"""``fsGroup`` where the kubelet cannot assign that group: without subordinate ids, or as a plain user with Docker."""
+"""``fsGroup`` where the kubelet cannot assign that group: beyond its subordinate ids, as a plain user with Docker, or with one id."""
 
 import os
 from pathlib import Path
@@ -13,8 +13,8 @@ from tests.kubelet.volumes.test_nested import mounting, mounts_of, set_up
 
 
 @pytest.fixture(autouse=True)
-def only_id_zero(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ownership, "_mapped", lambda kind: [range(1)])
+def few_ids(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ownership, "_mapped", lambda kind: [range(10)])
 
 
 async def test_pods_own_volumes_are_opened_to_its_users_instead(tmp_path: Path) -> None:
@@ -40,3 +40,19 @@ async def test_persistent_volume_is_used_only_if_it_is_open_already(tmp_path: Pa
     tmp_path.chmod(0o777)
     await ownership.set_volume_ownership(of, tmp_path)
     assert tmp_path.stat().st_gid == os.getegid()
+
+
+@pytest.mark.linux
+async def test_with_one_id_the_container_owns_its_volumes_so_they_stay_private(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(ownership, "_mapped", lambda kind: [range(1)])
+    harness = Harness(tmp_path)
+    harness.layout.make()
+    of = mounting(
+        ("keys", "/key", "key"), volumes=[{"name": "keys", "secret": {"secretName": "keys", "defaultMode": 0o400}}]
+    )
+    of["spec"]["securityContext"] = {"fsGroup": 4711}
+    await set_up(harness, of)
+    assert [os.stat(mount.host_path).st_mode & 0o777 for mount in mounts_of(harness, of)] == [0o400]
+    tmp_path.chmod(0o700)
+    await ownership.set_volume_ownership(of, tmp_path)
+    assert tmp_path.stat().st_mode & 0o777 == 0o700
