@@ -393,6 +393,9 @@ class RuntimeFeatures:
     recursive_read_only_mounts: bool = False
     user_namespaces: bool = False
     supplemental_groups_policy: bool = False
+    # CRI has no fields for what a runtime lacks without root.
+    unenforced_limits: tuple[str, ...] = ()  # of "cpu" and "memory"
+    mounts_volumes: bool = True
 
 
 @runtime_checkable

@@ -13,7 +13,7 @@ from minik8s.kubelet.container.failures import ContainerFailure, Failure
 from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.cri.api import ContainerStatus, PodSandboxConfig, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent
-from minik8s.kubelet.kuberuntime import containerconfig
+from minik8s.kubelet.kuberuntime import containerconfig, limitations
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.kuberuntime.interruptible import Interruptible
@@ -26,28 +26,10 @@ from minik8s.kubelet.probes.results import ResultsManager
 log = logging.getLogger(__name__)
 #: A restart of the whole pod has no back-off. This pause limits its rate, and lets its status reach the API server.
 _RESET_SECONDS = 1.0
-_FIRST_UNPRIVILEGED_PORT = 1024
-_NO_NETWORK_RIGHTS = (
-    "this hostNetwork pod cannot change the node's network, open raw sockets or listen on ports below 1024: "
-    "that takes root, or a rootless cluster with subordinate ids (see: mk8s doctor)"
-)
 
 
 class SandboxFailure(Exception):
     """The pod's sandbox could not be created."""
-
-
-def _needs_network_rights(pod: v1.Pod) -> bool:
-    """Return whether a pod asks for privileges on the node's network, or for one of its low ports."""
-    if not spec.is_host_network(pod):
-        return False
-    for container in spec.every_container(pod):
-        security = container.get("securityContext") or {}
-        added = {name.removeprefix("CAP_") for name in (security.get("capabilities") or {}).get("add") or ()}
-        has_low_port = any(port["containerPort"] < _FIRST_UNPRIVILEGED_PORT for port in container.get("ports") or ())
-        if security.get("privileged") or added & {"ALL", "NET_ADMIN", "NET_RAW"} or has_low_port:
-            return True
-    return False
 
 
 class KubeRuntimeManager:
@@ -158,8 +140,8 @@ class KubeRuntimeManager:
         except RuntimeServiceError as error:
             self._record_event(pod, "Warning", "FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
             raise SandboxFailure(str(error)) from None
-        if not self._node.grants_network_rights and _needs_network_rights(pod):
-            self._record_event(pod, "Warning", "NoNodeNetworkRights", _NO_NETWORK_RIGHTS)
+        for reason, message in limitations.met_by(pod, self._node):
+            self._record_event(pod, "Warning", reason, message)
         await self._cache.refresh(sandbox_id)
         return sandbox_id
 

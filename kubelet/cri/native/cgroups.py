@@ -112,6 +112,10 @@ class Cgroups:
     def available(self) -> bool:
         return self.hierarchies.version > 0
 
+    def unenforced_limits(self) -> tuple[str, ...]:
+        """Return those of ``cpu`` and ``memory`` whose controller is not available."""
+        return tuple(name for name in ("cpu", "memory") if not self.available or name in self.hierarchies.missing())
+
     def directories(self, path: str) -> list[str]:
         """Return the directory of the cgroup ``path`` (relative to the node's root cgroup) in each hierarchy.
 

@@ -116,6 +116,8 @@ class NativeRuntime:
         return api.RuntimeFeatures(
             recursive_read_only_mounts=mode != "plain" and release >= (5, 12),  # mount_setattr
             user_namespaces=mode == "root" and release >= (5, 19),  # overlayfs on idmapped layers
+            unenforced_limits=() if mode == "root" else self._node.cgroups.unenforced_limits(),
+            mounts_volumes=mode != "plain",
         )
 
     async def update_runtime_config(self, pod_cidr: str) -> None:

@@ -92,6 +92,7 @@ class RemoteRuntime:
         self._features = api.RuntimeFeatures(
             recursive_read_only_mounts=default.recursive_read_only_mounts,
             supplemental_groups_policy=status.features.supplemental_groups_policy,
+            unenforced_limits=self._cgroups.unenforced_limits() if other_users() else (),
         )
         if self._uses_our_plugin or PAUSE in status.info.get(
             "config", ""
