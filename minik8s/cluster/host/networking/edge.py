@@ -7,7 +7,8 @@ addresses need filter rules instead (:mod:`.packetfilter`): a route would refuse
 from ipaddress import ip_network
 
 from minik8s.apimachinery.addresses import address
-from minik8s.componentbase.linux.rtnetlink import UNREACHABLE, Route, Rtnetlink
+from minik8s.componentbase.linux.routepolicy import RoutePolicy
+from minik8s.componentbase.linux.rtnetlink import UNICAST, UNREACHABLE, Route, Rtnetlink
 from minik8s.componentbase.net import resolvconf
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
@@ -43,7 +44,8 @@ def uplinks(netlink: Rtnetlink, service_cidr: str) -> list[str]:
     another cluster: if it has a route into the range, or a nameserver there.
     """
     services = ip_network(service_cidr)
-    routes = netlink.routes(services.version)
+    with RoutePolicy() as policy:
+        routes = [route for route in policy.routes(services.version) if route.kind == UNICAST]
     nameservers = (address(server, services.version) for server in resolvconf.nameservers(resolvconf.PATH))
     has_route = any(not is_default(route) and route.network.overlaps(services) for route in routes)
     if has_route or any(server is not None and server in services for server in nameservers):

@@ -20,6 +20,9 @@ from minik8s.componentbase.linux import netns, nftables
 from minik8s.componentbase.linux.nftables import ACCEPT, Chain, Nftables, Rule, iifname, oifname
 
 _FIREWALLD = "firewalld"
+#: The table in which iptables keeps its rules, beside the chains of clusters.
+_IPTABLES = "filter"
+_OWN_CHAINS = "MK8S-"
 #: A handshake inside one kernel takes microseconds; this allows for a lost ARP request.
 _PROBE_SECONDS = 3.0
 _FILTER_HOOKS = (nftables.INPUT, nftables.FORWARD, nftables.OUTPUT)
@@ -44,7 +47,7 @@ def _filter_tables(netlink: Nftables) -> Iterator[tuple[list[Chain], list[Rule]]
 def _denying(netlink: Nftables) -> Iterator[tuple[Chain, list[Rule]]]:
     """Yield each filter chain that may deny packets, by its policy or a rule of its table, with that table's rules."""
     for chains, rules in _filter_tables(netlink):
-        denies = any(rule.denies for rule in rules)
+        denies = any(rule.denies and not rule.chain.startswith(_OWN_CHAINS) for rule in rules)
         yield from ((chain, rules) for chain in chains if chain.drops or denies)
 
 
@@ -165,11 +168,16 @@ def _accept_loopback_command(chain: Chain) -> str:
 
 def blocked_message(spec: Spec, tables: list[str]) -> str:
     """Return the error message for nodes that cannot reach the host, with a fix for the firewall that owns the nftables
-    ``tables``.
+    ``tables``. Without any, there is no evidence against a firewall.
     """
+    if not tables:
+        return (
+            f"the nodes cannot connect to {spec.host_address}, and the cause is unknown: the route to them is on "
+            f"{spec.bridge}, and no nftables table denies packets. Rules of iptables-legacy and tc were not examined"
+        )
     if _FIREWALLD in tables:
         remedy = f"sudo firewall-cmd --zone=trusted --change-interface={spec.bridge}"
-    elif tables:
+    elif tables != [_IPTABLES] or not spec.iptables:
         rules = f'iifname "{spec.bridge}" accept, and oifname "{spec.bridge}" accept'
         remedy = f"put these first in the chains of nftables table {', '.join(tables)}: {rules}"
     else:

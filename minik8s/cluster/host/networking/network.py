@@ -26,6 +26,7 @@ from minik8s.componentbase.host import programs, system
 from minik8s.componentbase.linux import netns, nftables
 from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.linux.privileges import has_root
+from minik8s.componentbase.linux.routepolicy import LOCAL_TABLE, MAIN_TABLE, RoutePolicy
 from minik8s.componentbase.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
@@ -126,12 +127,17 @@ def unused_slots(reserved: set[int], owner: str) -> list[int]:
     return [slot for slot in range(SLOTS) if slot not in reserved and f"mk8s{slot}" not in bridges]
 
 
-def foreign_routes(owner: str) -> list[tuple[Route, str]]:
-    """List the IPv4 routes, with their links' names, except default routes and those of the cluster in ``owner``."""
-    with configuring() as netlink:
+def foreign_routes(owner: str, version: int = 4) -> list[tuple[Route, str]]:
+    """List the routes of all tables in use, with their links' names, except default routes and those of the cluster in
+    ``owner``.
+    """
+    with configuring() as netlink, RoutePolicy() as policy:
         links = netlink.links()
-        routes = [route for route in netlink.routes(all_kinds=True) if route.protocol != edge.PROTOCOL]
+        routes = [route for route in policy.routes(version) if route.protocol != edge.PROTOCOL]
     names = {link.index: link.name for link in links}
+    claimable = {link.index for link in links if link.name == "lo" or is_cluster_link(link.name)}
+    routes = [route for route in routes if route.table != LOCAL_TABLE or route.index not in claimable]
+    routes.sort(key=lambda route: route.table == LOCAL_TABLE)  # a network says more than an address in it
     own = {link.index for link in links if link.name.startswith("mk8s") and not _is_foreign(link, owner)}
     foreign = [route for route in routes if route.index not in own and not edge.is_default(route)]
     return [(route, names.get(route.index, "")) for route in foreign]
@@ -142,8 +148,40 @@ def clash(subnet: str, routes: list[tuple[Route, str]]) -> str:
     wanted = ip_network(subnet)
     for route, link in routes:
         if wanted.overlaps(route.network):
-            return f"the route to {route.network}" + (f" on {link}" if link else "")
+            return f"the route to {route.network}{_place_of(route, link)}"
     return ""
+
+
+def _place_of(route: Route, link: str) -> str:
+    table = "" if route.table in (MAIN_TABLE, LOCAL_TABLE) else f" in table {route.table}"
+    return f" on {link}{table}" if link else table
+
+
+def is_cluster_link(name: str) -> bool:
+    """Return whether a link is some cluster's bridge, veth pair or tunnel."""
+    return "mk8s" in name
+
+
+def diversion(spec: Spec, address: str) -> str:
+    """Ask the kernel for the route to a cluster's address. Describe it, unless it leads into the cluster."""
+    with configuring() as netlink, RoutePolicy() as policy:
+        try:
+            route = policy.lookup(address)
+        except OSError as error:
+            return f"this machine refuses the route to {address} ({os.strerror(error.errno or 0)})"
+        link = next((link.name for link in netlink.links() if link.index == route.index), "")
+    if link in (spec.bridge, spec.link("gateway-0")):
+        return ""
+    return f"this machine has its route to {address}{_place_of(route, link)}"
+
+
+def can_renumber(spec: Spec) -> bool:
+    """Return whether the cluster can move to another subnet while it is stopped."""
+    return bool(spec.members) and spec.bridged and not spec.rootless and not spec.is_origin
+
+
+def restart_command(spec: Spec) -> str:
+    return f"mk8s down --name {spec.name} && mk8s up --name {spec.name}"
 
 
 def recover_subnets(spec: Spec) -> None:
@@ -201,7 +239,8 @@ def ensure(spec: Spec, owner: str) -> None:
             edge.reject_unassigned(netlink, subnet)  # or packets to unused addresses would take the default route
         _ensure_filter(spec, netlink)
         tables = firewall.allow(spec)  # opens the host's own firewall for the bridge
-    if tables and (problem := firewall_error(spec, tables)):
+    is_suspect = tables or (spec.node_names and diversion(spec, spec.node_address(spec.node_names[0])))
+    if is_suspect and (problem := firewall_error(spec, tables)):
         raise ClusterError(problem)
 
 
@@ -210,16 +249,27 @@ def _subnets(spec: Spec) -> list[str]:
 
 
 def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
-    """Test a TCP connection from the first node to the host. Return an error with its fix; empty if it connects.
+    """Test a TCP connection from the first node to the host. Return an error; empty if it connects.
 
-    ``tables`` names the nftables tables suspected of blocking it; None looks them up.
+    The error blames the routes or the firewall only on evidence. ``tables`` names the nftables tables suspected of
+    blocking the connection; None looks them up.
     """
     if not spec.bridged or spec.rootless or not spec.node_names:
         return ""
     with configuring():
         if firewall.connects(spec.host_address, str(NETNS / spec.namespace(spec.node_names[0]))):
             return ""
+        if route := diversion(spec, spec.node_address(spec.node_names[0])):
+            return f"the nodes cannot reach the API server, because {route}; fix: {_routing_remedy(spec)}"
         return firewall.blocked_message(spec, firewall.active() if tables is None else tables)
+
+
+def _routing_remedy(spec: Spec) -> str:
+    """Return the command that leaves a VPN's network, or else one that exempts the cluster from the VPN's rules."""
+    routes = [(route, link) for route, link in foreign_routes("") if not is_cluster_link(link)]
+    if can_renumber(spec) and not spec.has_custom_subnet and clash(spec.subnet, routes):
+        return restart_command(spec)
+    return " && ".join(f"sudo ip -{ip_network(cidr).version} rule add to {cidr} lookup main" for cidr in _subnets(spec))
 
 
 def ensure_nodes(spec: Spec, nodes: list[str], links: dict[str, dict[str, Any]] | None = None) -> None:
@@ -351,7 +401,7 @@ _PROGRAMS = {4: "iptables", 6: "ip6tables"}
 
 
 def _ensure_filter(spec: Spec, routing: Rtnetlink) -> None:
-    uplinks = {version: edge.uplinks(routing, packetfilter.SERVICE_CIDRS[version]) for version in spec.families}
+    uplinks = {version: edge.uplinks(routing, spec.service_cidr_of(version)) for version in spec.families}
     if not spec.iptables:
         with Nftables() as netlink:
             netlink.replace_table(packetfilter.nftables_chains(spec, uplinks[4]))

@@ -1,0 +1,72 @@
+"""Finds where a cluster's address ranges overlap this machine's own networks, which pods then cannot reach."""
+
+from ipaddress import ip_network
+
+from minik8s.apimachinery.addresses import address
+from minik8s.cluster.host.networking import ipv6, network
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux.rtnetlink import LOCAL, UNICAST, Route
+from minik8s.componentbase.net import resolvconf
+
+#: The protocol numbers of the routes that WireGuard, the host agent and the kubelet add.
+_CLUSTER_PROTOCOLS = (96, 97, 98)
+_POD_BRIDGE = "cbr0"
+
+
+def machine_routes(version: int) -> list[tuple[Route, str]]:
+    """List the routes, with their links' names, that lead somewhere and belong to no cluster. Needs no root."""
+    if not system.LINUX:
+        return []
+    return [
+        (route, link)
+        for route, link in network.foreign_routes("", version)
+        if route.kind in (UNICAST, LOCAL)
+        and route.protocol not in _CLUSTER_PROTOCOLS
+        and not network.is_cluster_link(link)
+        and link != _POD_BRIDGE
+    ]
+
+
+def nameserver_in(cidr: str) -> str:
+    """Describe the machine's first nameserver in a range; empty if there is none. It may have no route of its own."""
+    wanted = ip_network(cidr)
+    for server in resolvconf.nameservers(resolvconf.PATH):
+        if (parsed := address(server, wanted.version)) is not None and parsed in wanted:
+            return f"the nameserver {server}"
+    return ""
+
+
+def problems(spec: Spec) -> list[str]:
+    """Describe each range of an existing cluster that overlaps a network of this machine."""
+    if not spec.node_names:
+        return []
+    routes = {version: machine_routes(version) for version in spec.families}
+    return [
+        f"{name} {cidr} overlaps {route}, which pods cannot reach{remedy}"
+        for name, cidr, remedy in _ranges(spec)
+        if (route := network.clash(cidr, routes[ip_network(cidr).version]))
+    ]
+
+
+def report(spec: Spec, progress: Progress) -> None:
+    for problem in problems(spec):
+        progress.note(problem)
+
+
+def _ranges(spec: Spec) -> list[tuple[str, str, str]]:
+    """List the name and the CIDR of each range that the cluster uses, and how to get another, if one can."""
+    recreate = "; to avoid that, create a cluster with"
+    services = f"{recreate} another --service-cidr"
+    ranges = [("the Service range", spec.service_cidr_of(version), services) for version in spec.families]
+    if spec.has_custom_pod_subnet:
+        ranges.append(("the pod range", spec.cluster_cidr, f"{recreate} another networking.podSubnet"))
+    elif spec.uses_compose:
+        ranges.append(("the pod range", spec.cluster_cidr, ""))
+    if spec.bridged or spec.host_is_node:
+        restart = f"; fix: {network.restart_command(spec)}" if network.can_renumber(spec) else ""
+        ranges.append(("the subnet", spec.subnet, restart))
+    if spec.dual:
+        ranges.append(("the IPv6 subnet", ipv6.subnet(spec), ""))
+    return ranges
