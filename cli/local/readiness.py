@@ -2,12 +2,14 @@
 
 import asyncio
 import time
+from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import workloads
 from minik8s.cli.local.portprobe import Outcome, wait_for_port
 from minik8s.cli.resource.manifests import read
 from minik8s.cluster.deadline import Deadline
+from minik8s.cluster.host.networking.ownership import stranger_at
 from minik8s.cluster.progress import Progress
 from minik8s.kubeclient import Client, Config
 
@@ -50,12 +52,7 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
             if manifest.get("kind") == "Service":
                 await _show_service(client, result, name, namespace, progress, deadline)
             elif manifest.get("kind") == "Ingress":
-                async with progress.spinning(f"waiting for ingress {name} to answer"):
-                    line = await _ingress_hint(client, name, namespace, deadline)
-                if line:
-                    progress.done(line)
-                else:
-                    progress.note(f"ingress {name} has no address: see mk8s describe ingress {name}")
+                await _show_ingress(client, result, name, namespace, progress, deadline)
     return 0
 
 
@@ -71,13 +68,24 @@ async def _show_service(
         address, port = await _service_address(client, result, name, namespace, deadline)
         if not address:
             return
-        outcome = await wait_for_port(address, port, deadline)
-    if outcome is Outcome.REPLIED:
+        outcome, stranger = await _await_answer(result, address, port, deadline)
+    if stranger:
+        progress.note(f"service {name} cannot be reached from this machine: {stranger}")
+    elif outcome is Outcome.REPLIED:
         progress.done(f"service {name} answers at {_url(address, port)}")
     elif outcome is Outcome.REFUSED:
         progress.note(f"service {name} does not answer yet at {_url(address, port)}: see mk8s get pods")
     else:
         progress.done(f"service {name} accepts connections at {address}:{port}, and sends no reply to HTTP")
+
+
+async def _await_answer(result: "Result", address: str, port: int, deadline: Deadline) -> tuple[Outcome, str]:
+    """Wait for a server at an address. Return the outcome and, if the server is not the cluster's, the reason."""
+    is_routed = not result.spec.uses_compose and not ip_address(address).is_loopback
+    if is_routed and (stranger := stranger_at(result.spec, result.home, address, port)):
+        return Outcome.REFUSED, stranger  # a request would go to another machine
+    outcome = await wait_for_port(address, port, deadline)
+    return outcome, "" if outcome is Outcome.REFUSED else stranger_at(result.spec, result.home, address, port)
 
 
 async def _service_address(
@@ -99,16 +107,26 @@ async def _service_address(
     return address, port
 
 
-async def _ingress_hint(client: Client, name: str, namespace: str, deadline: Deadline) -> str:
-    """Return a line with the curl command that reaches an Ingress, or an empty string if it gets no address in time."""
-    ingress = await client.resource("networking.k8s.io/v1", "ingresses").get(name, namespace)
-    entry = await _load_balancer_ingress(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
+async def _show_ingress(
+    client: Client, result: "Result", name: str, namespace: str, progress: Progress, deadline: Deadline
+) -> None:
+    """Wait until an Ingress's controller answers, and print the curl command that reaches it."""
+    async with progress.spinning(f"waiting for ingress {name} to answer"):
+        ingress = await client.resource("networking.k8s.io/v1", "ingresses").get(name, namespace)
+        entry = await _load_balancer_ingress(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
+        port = (entry.get("ports") or [{"port": 80}])[0]["port"]
+        if entry:
+            outcome, stranger = await _await_answer(result, entry["ip"], port, Deadline(_ADDRESS_TIMEOUT))
     if not entry:
-        return ""
-    port = (entry.get("ports") or [{"port": 80}])[0]["port"]
+        progress.note(f"ingress {name} has no address: see mk8s describe ingress {name}")
+        return
+    if stranger or outcome is Outcome.REFUSED:
+        reason = stranger or f"nothing answers on port {port} of its address"
+        progress.note(f"ingress {name} cannot be reached from this machine: {reason}")
+        return
     url = _url(entry["ip"], port)
     hosts = [rule["host"].replace("*", "www") for rule in ingress["spec"].get("rules") or () if rule.get("host")]
-    return f"ingress {name} answers: curl {url}" + (f" -H 'Host: {hosts[0]}'" if hosts else "")
+    progress.done(f"ingress {name} answers: curl {url}" + (f" -H 'Host: {hosts[0]}'" if hosts else ""))
 
 
 async def _load_balancer_ingress(

@@ -2,6 +2,7 @@
 
 import os
 import socket
+import sys
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -90,7 +91,18 @@ def holder(port: int) -> str:
     return "another process"
 
 
-def _listening_inodes(port: int) -> set[str]:
+def is_held_by(address: str, port: int, pids: list[int]) -> bool:
+    """Return whether one of these processes listens where a connection to the IPv4 ``address`` arrives."""
+    if not system.LINUX:
+        process = system.listener(port)
+        return process is not None and process[1] in pids
+    inodes = _listening_inodes(port, address) or _listening_inodes(port, "0.0.0.0")
+    return any(inodes & _socket_inodes(Path(f"/proc/{pid}")) for pid in pids)
+
+
+def _listening_inodes(port: int, address: str = "") -> set[str]:
+    """Return the sockets that listen on a port; with ``address``, only those that are bound to exactly that."""
+    wanted = int.from_bytes(socket.inet_aton(address), sys.byteorder) if address else None
     inodes = set()
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         try:
@@ -99,8 +111,8 @@ def _listening_inodes(port: int) -> set[str]:
             continue
         for line in lines:
             fields = line.split()
-            _, _, hex_port = fields[_LOCAL_ADDRESS].rpartition(":")
-            if fields[_STATE] == _LISTEN and int(hex_port, 16) == port:
+            hex_address, _, hex_port = fields[_LOCAL_ADDRESS].rpartition(":")
+            if fields[_STATE] == _LISTEN and int(hex_port, 16) == port and wanted in (None, int(hex_address, 16)):
                 inodes.add(fields[_INODE])
     return inodes
 
