@@ -17,7 +17,8 @@
 # containers are stopped gracefully and removed, their volumes and the store are kept. `down` does the same, and with --volumes removes the data too.
 #
 # Optional variables: MK8S_IMAGE, MK8S_BASE (the base image), MK8S_API_PORT, MK8S_HTTP_PORT, MK8S_HTTPS_PORT,
-# MK8S_DASHBOARD_PORT, MK8S_TRUSTED_PROXIES, MK8S_DOCKER_SOCKET (for rootless Docker) and MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses).
+# MK8S_DASHBOARD_PORT, MK8S_TRUSTED_PROXIES, MK8S_DOCKER_SOCKET (for rootless Docker), MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses;
+# set it if Docker says "Pool overlaps") and MK8S_SERVICE_CIDR (the Services' range, a /12 to /24; DNS has its tenth address).
 # Pods get addresses in 10.244.0.0/16.
 
 x-component: &component
@@ -92,6 +93,7 @@ services:
       args:
         BASE: ${MK8S_BASE:-python:3.13-slim}
     network_mode: none
+    environment: {MK8S_SERVICE_CIDR: &services "${MK8S_SERVICE_CIDR:-10.96.0.0/16}"}
     volumes:
       - pki:/pki
       - pki-etcd-0:/pki/components/etcd-0
@@ -198,21 +200,21 @@ services:
       --requestheader-username-headers=X-Remote-User --requestheader-uid-headers=X-Remote-Uid
       --requestheader-group-headers=X-Remote-Group --requestheader-extra-headers-prefix=X-Remote-Extra-
       --proxy-client-cert-file=/pki/front-proxy-client.crt --proxy-client-key-file=/pki/front-proxy-client.key
-      --service-cluster-ip-range=10.96.0.0/16 --cluster-dns=10.96.0.10 --default-storage-class=standard
+      --service-cluster-ip-range=$$SERVICE_CIDR --cluster-dns=$${SERVICE_CIDR%.*}.10 --default-storage-class=standard
       --default-ingress-class=standard
       --service-account-issuer=https://kubernetes.default.svc.cluster.local
       --service-account-key-file=/pki/sa.pub --service-account-signing-key-file=/pki/sa.key
       --authorization-mode=Node,RBAC
       --kubelet-client-certificate=/pki/apiserver-kubelet-client.crt --kubelet-client-key=/pki/apiserver-kubelet-client.key
       --kubelet-certificate-authority=/pki/ca.crt'
-    environment: {ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.20", STORE: &store "https://etcd-0:2379,https://etcd-1:2379,https://etcd-2:2379"}
+    environment: {ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.20", SERVICE_CIDR: *services, STORE: &store "https://etcd-0:2379,https://etcd-1:2379,https://etcd-2:2379"}
     volumes: ["pki-apiserver-0:/pki:ro", "apiserver-0:/data"]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.20"}}
 
   apiserver-1:
     <<: *apiserver
     command: *api-command
-    environment: {ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.21", STORE: *store}
+    environment: {ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.21", SERVICE_CIDR: *services, STORE: *store}
     volumes: ["pki-apiserver-1:/pki:ro", "apiserver-1:/data"]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.21"}}
 
@@ -249,11 +251,12 @@ services:
       --bind-address=127.0.0.1 --secure-port=10257
       --tls-cert-file=/pki/controller-manager-server.crt --tls-private-key-file=/pki/controller-manager-server.key
       --cluster-cidr=10.244.0.0/16 --allocate-node-cidrs=true --node-cidr-mask-size=24
-      --service-cluster-ip-range=10.96.0.0/16 --root-ca-file=/pki/ca.crt
+      --service-cluster-ip-range=$$SERVICE_CIDR --root-ca-file=/pki/ca.crt
       --service-account-private-key-file=/pki/sa.key
       --cluster-signing-cert-file=/pki/ca.crt --cluster-signing-key-file=/pki/ca.key
       --use-service-account-credentials=true'
     hostname: controllers-0
+    environment: {SERVICE_CIDR: *services}
     volumes: ["pki-controllers-0:/pki:ro"]
     networks: [cluster]
 
@@ -269,12 +272,12 @@ services:
       --kubeconfig=/pki/kubeconfig --hostname-override=$$NODE
       --node-ip=$$ADDRESS --address=0.0.0.0 --port=10250
       --container-runtime-endpoint=unix:///var/run/docker.sock
-      --cluster-domain=cluster.local --cluster-dns=10.96.0.10 --cluster-cidr=10.244.0.0/16
+      --cluster-domain=cluster.local --cluster-dns=$${SERVICE_CIDR%.*}.10 --cluster-cidr=10.244.0.0/16
       --pod-manifest-path=/pods/$$NODE/manifests --pod-max-pids=4096
       --tls-cert-file=/pki/kubelet-server.crt --tls-private-key-file=/pki/kubelet-server.key
       --client-ca-file=/pki/ca.crt'
     # mk8s.local/host gives pods the node's own programs, which here means this image.
-    environment: {NODE: node-1, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.31", MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
+    environment: {NODE: node-1, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.31", SERVICE_CIDR: *services, MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
     volumes: ["pki-node-1:/pki:ro", *engine, *pods]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.31"}}
 
@@ -283,15 +286,15 @@ services:
     network_mode: service:node-1
     command: &proxy-command >-
       sh -c 'exec python -m minik8s.proxy --kubeconfig=/pki/kubeconfig --hostname-override=$$NODE
-      --proxy-mode=iptables --cluster-cidr=10.244.0.0/16 --cluster-dns=10.96.0.10 --host-address=host.docker.internal
+      --proxy-mode=iptables --cluster-cidr=10.244.0.0/16 --cluster-dns=$${SERVICE_CIDR%.*}.10 --host-address=host.docker.internal
       --healthz-bind-address=0.0.0.0:10256 --metrics-bind-address=127.0.0.1:10249'
-    environment: {NODE: node-1}
+    environment: {NODE: node-1, SERVICE_CIDR: *services}
     volumes: ["pki-node-1-proxy:/pki:ro"]
 
   node-2:
     <<: *kubelet
     command: *kubelet-command
-    environment: {NODE: node-2, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.32", MK8S_HOST_IMAGE: *host-image}
+    environment: {NODE: node-2, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.32", SERVICE_CIDR: *services, MK8S_HOST_IMAGE: *host-image}
     volumes: ["pki-node-2:/pki:ro", *engine, *pods]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.32"}}
 
@@ -299,7 +302,7 @@ services:
     <<: *proxy
     network_mode: service:node-2
     command: *proxy-command
-    environment: {NODE: node-2}
+    environment: {NODE: node-2, SERVICE_CIDR: *services}
     volumes: ["pki-node-2-proxy:/pki:ro"]
 
   # Serves Ingresses on two ports, and each Gateway on an address of its own.

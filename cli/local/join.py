@@ -57,6 +57,7 @@ def join(argv: list[str]) -> int:
 
 def _join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
+    from minik8s.cluster.host.networking import overlaps
     from minik8s.cluster.operations import joining
 
     home = Home(options.name)
@@ -71,6 +72,7 @@ def _join(options: JoinFlags) -> None:
         requested.labels = options.node_label
         requested.taints = options.node_taint
         spec = joining.join(requested, progress)
+        overlaps.report(spec, progress)
         if options.boot:
             enabled = boot.enable(home)
             boot.start(home)

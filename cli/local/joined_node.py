@@ -30,7 +30,14 @@ if TYPE_CHECKING:
 _JOINED_TIMEOUT = 300.0
 #: Seconds that the drain of a leaving machine may take, beyond ``--grace-period``.
 _DRAIN_TIMEOUT = 60
-_SHAPE_OPTIONS = ("hollow_nodes", "container_runtime_endpoint", "layout", "kubernetes_version", "subnet")
+_SHAPE_OPTIONS = (
+    "hollow_nodes",
+    "container_runtime_endpoint",
+    "layout",
+    "kubernetes_version",
+    "subnet",
+    "service_cidr",
+)
 
 
 def has_joined(home: Home) -> bool:
@@ -39,6 +46,7 @@ def has_joined(home: Home) -> bool:
 
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
     """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
+    from minik8s.cluster.host.networking import overlaps
     from minik8s.cluster.operations import faults, joining, lockouts
 
     faults.end_all(home, progress)
@@ -46,6 +54,7 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
         joining.resume(home, progress, timeout)
     except ClusterError as error:
         raise ClusterError("\n".join([str(error), *lockouts.problems(provider_of(home))])) from None
+    overlaps.report(Spec.load(home), progress)
     if boot:
         from minik8s.cluster.processes import boot as systemd
 

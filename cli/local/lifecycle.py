@@ -117,6 +117,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         layout=getattr(options, "layout", None),
         kubernetes_version=getattr(options, "kubernetes_version", None),
         subnet=getattr(options, "subnet", None),
+        service_cidr=getattr(options, "service_cidr", None),
     )
 
 
@@ -127,11 +128,14 @@ def interrupt(*_: object) -> NoReturn:
 
 def _up(options: UpFlags) -> int:
     """Start the cluster, apply the manifests of ``-f``, and print what to do next."""
+    from minik8s.cluster.host.networking import overlaps  # status and down do not need this import
+
     progress = Progress()
     start = up_config.read(options)
     if (home := Home(options.name)).exists():
         from minik8s.cluster.operations import booting  # a new cluster does not need this import
 
+        _note_changed_environment(home, progress)
         shape = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
         is_unchanged = all(value is None for value in shape) and not options.listen and not up_config.upstream(options)
         booting.prepare(home, progress, options.timeout or None, is_unchanged=is_unchanged)
@@ -140,6 +144,7 @@ def _up(options: UpFlags) -> int:
 
     deadline = deadline_of(options)
     result = start(up_options(options), progress)
+    overlaps.report(result.spec, progress)
     update_hub(result.home)
     code = 0
     if options.filename:
@@ -156,6 +161,20 @@ def _up(options: UpFlags) -> int:
     up_config.finish(options, result, progress)
     _print_next_steps(result, merged=options.merge_kubeconfig)
     return code
+
+
+def _note_changed_environment(home: Home, progress: Progress) -> None:
+    """Say how to apply changed variables. ``up`` does not: sudo or another terminal may just lack them."""
+    from minik8s.cluster.processes import environment
+
+    if changes := environment.changes(home):
+        command = _invocation()
+        if sudo.invoking_user() is not None:
+            command = command.replace("sudo ", "sudo -E ", 1)
+        progress.note(
+            f"the cluster keeps the variables that it was started with, and {', '.join(changes)}; "
+            f"to apply this shell's without stopping pods: {command} upgrade --name {home.name}"
+        )
 
 
 def _is_hub(home: Home) -> bool:
@@ -216,6 +235,17 @@ def _name_flag(name: str) -> str:
     return "" if name == selection.DEFAULT else f" --name {name}"
 
 
+def _verified_ingress_url(result: Result) -> str:
+    if not (url := ingress_url(result.spec, result.home)):
+        return ""
+    from urllib.parse import urlsplit
+
+    from minik8s.cluster.host.networking.ownership import stranger_at
+
+    parts = urlsplit(url)
+    return "" if stranger_at(result.spec, result.home, parts.hostname or "", parts.port or 80) else url
+
+
 def _print_next_steps(result: Result, *, merged: bool) -> None:
     name = _name_flag(result.home.name)
     print()
@@ -224,7 +254,7 @@ def _print_next_steps(result: Result, *, merged: bool) -> None:
         for step in sudo.kubeconfig_steps(result.home.name, result.home.kubeconfig):
             print(f"  {step}")
     print(f"  kubectl get nodes          (or: {_invocation()} get nodes)")
-    if url := ingress_url(result.spec, result.home):
+    if url := _verified_ingress_url(result):
         print(f"  kubectl get ingress        (they answer at {url})")
     print(f"  {_invocation()} status{name}")
     print(f"  {_invocation()} down{name}")

@@ -49,6 +49,7 @@ or on one node as kubelet-NODE or proxy-NODE; an empty PATH selects minik8s's ow
     --kubernetes-version=None <VERSION>: download upstream's control plane of this version, such as 1.33 or v1.33.4, \
 and run it with our nodes
     --subnet=None <CIDR>: the /16 of nodes and pods (default: 10.64.0.0/16 if free)
+    --service-cidr=None <CIDR>: the range of a new cluster's Services (default: 10.96.0.0/16 if free)
     --api-port=None <PORT>: port of the API server (default: 6443 if free)
     -f, --filename=[] <MANIFEST>: apply this manifest once the cluster is ready
     --config=None <FILE>: cluster configuration file (-: standard input); see docs/user/configuration.md

@@ -39,7 +39,7 @@ _MASKS = {
     "time": r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z| ?[+-]\d\d:?\d\d)?",
     "token": r"(?<=kube-api-access-)[a-z0-9]{5}",
     "node": r"\b(?:hollow|zone)-\d+\b",
-    "address": r"\b(?:24[01]\.\d+|10\.96)\.\d+\.\d+\b|(?<=127\.0\.0\.1:)\d+",
+    "address": r"\b(?:24[01]\.\d+|10\.96|10\.112|172\.16|100\.96)\.\d+\.\d+\b|(?<=127\.0\.0\.1:)\d+",
     "pem": r"(?:-----BEGIN |LS0tLS1CRUdJTi)(?s:.*)",
 }
 _MASK = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern in _MASKS.items()))

@@ -25,7 +25,7 @@ from minik8s.cluster.machines.hostnetwork import HostNetwork
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.plan import api_sans
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clocksteps, wait
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.componentbase.backoff import Backoff
@@ -155,7 +155,7 @@ class JoinController:
         other_nodes = [node for node in self._nodes.list() if node["metadata"]["name"] != requester]
         taken = {*local_names(spec), *(str(routing.internal_ip(node)) for node in other_nodes)}
         taken |= {plane.address for plane in planes}
-        networks = [IPv4Network(spec.subnet), IPv4Network(SERVICE_CIDR)]
+        networks = [IPv4Network(spec.subnet), IPv4Network(spec.service_cidr)]
         pod_cidr = podnetworks.granted(self._nodes.list(), ipv4_network(spec.cluster_cidr)).get(requester)
         wireguard_address = pod_cidr[1] if pod_cidr else None
         self_signing = [node for plane in planes for node in plane.nodes]

@@ -28,7 +28,7 @@ from minik8s.cluster.machines import (
 from minik8s.cluster.machines.tokens import read_network_config, read_workers_settings
 from minik8s.cluster.planning import joined, machine
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import SLOTS, JoinedSettings, Spec, others
+from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, JoinedSettings, Spec, others
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -196,12 +196,13 @@ async def _load_network_config(spec: Spec, home: Home, client: Client) -> dict[s
     spec.slot = slots[str(subnet)]
     reserved = {other.slot for other in others(home)}
     owner = str(home.path)
-    if spec.slot not in network.unused_slots(reserved, owner) or network.clash(
-        spec.subnet, network.foreign_routes(owner)
-    ):
-        raise ClusterError(
-            f"the cluster's network {subnet} is already in use on this machine, perhaps by another cluster"
-        )
+    is_slot_taken = spec.slot not in network.unused_slots(reserved, owner)
+    if user := "another cluster" if is_slot_taken else network.clash(spec.subnet, network.foreign_routes(owner)):
+        raise ClusterError(f"the cluster's network {subnet} is already in use on this machine, by {user}")
+    services = ipv4_network(config.get("services", SERVICE_CIDR))
+    if services is None:
+        raise ClusterError("the cluster's network ConfigMap is invalid")
+    spec.settings["service-subnet"] = str(services)
     spec.settings["joined"].update({"pods": str(pods), "dns": config["dns"]})
     if "wireguard" in config or wireguard.FOR_ALL in config:
         await _configure_wireguard(spec, home, client, config)

@@ -23,7 +23,7 @@ from minik8s.cluster.host.networking import edge, gateway, network
 from minik8s.cluster.machines import iproute, tunnels, wireguard
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import GATEWAY
-from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state.spec import Spec
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 _PROTOCOL = "97"
@@ -176,7 +176,7 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]], topology: Topology 
 
     is_holder = topology.holder == node
     links = [_POD_BRIDGE, spec.link(GATEWAY)] if is_holder else [_POD_BRIDGE]
-    rules = [f"-i {_POD_BRIDGE} -d {SERVICE_CIDR} -j REJECT"]  # the proxy has translated the assigned addresses
+    rules = [f"-i {_POD_BRIDGE} -d {spec.service_cidr} -j REJECT"]  # the proxy has translated the assigned addresses
     rules += [f"-i {link} -j ACCEPT" for link in links]
     if is_holder and encrypted:
         rules.append(f"-i {device} -o {device} -j ACCEPT")
@@ -216,8 +216,8 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
     _sync_optional_chains(spec, ways.chains)
     if spec.host_is_node:
         with network.configuring() as netlink:
-            rejections = [f"-o {link} -j REJECT" for link in edge.uplinks(netlink, SERVICE_CIDR)]
-        _ensure_chain("OUTPUT", f"-d {SERVICE_CIDR} ", _output_chain(spec), rejections)
+            rejections = [f"-o {link} -j REJECT" for link in edge.uplinks(netlink, spec.service_cidr)]
+        _ensure_chain("OUTPUT", f"-d {spec.service_cidr} ", _output_chain(spec), rejections)
     is_routed = dict[str, bool]()
     problems = []
     for machine in sorted({*ways.routes.values()} - {_UNREACHABLE}):

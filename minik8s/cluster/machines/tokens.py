@@ -22,7 +22,7 @@ from minik8s.cluster.machines.topology import annotation
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config
 
@@ -108,7 +108,7 @@ def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]
     network_config = {
         "nodes": spec.subnet,
         "pods": spec.cluster_cidr,
-        "services": SERVICE_CIDR,
+        "services": spec.service_cidr,
         "dns": spec.dns_address,
         "ca": (home.pki / "ca.crt").read_text(),
     }

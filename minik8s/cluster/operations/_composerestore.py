@@ -6,18 +6,18 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations import _localize, datadirs
+from minik8s.cluster.operations import _localize, _serviceranges, datadirs
 from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
-from minik8s.cluster.providers.compose import provision, toolbox
+from minik8s.cluster.providers.compose import pki, provision, toolbox
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 from minik8s.componentbase.host import programs
 
 #: Set when the command was given in the admin container, which must outlive it.
@@ -29,7 +29,8 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
     nodes = shape["nodes"]
     if not set(nodes) <= {f"node-{number + 1}" for number in range(MAX_NODES)}:
         raise ClusterError(f"{file} is damaged: no Compose cluster has the nodes {nodes}")
-    options = UpOptions(home.name, etcd=shape["etcd"], apiservers=shape["apiservers"])
+    service_cidr = shape.get("service-cidr", SERVICE_CIDR)
+    options = UpOptions(home.name, etcd=shape["etcd"], apiservers=shape["apiservers"], service_cidr=service_cidr)
     existing = home.path.exists() or registry.clone_of(home)
     if existing:
         provider = registry.provider_of_remains(home)
@@ -40,6 +41,7 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
     project = provider.project
     try:
         if not existing:
+            _serviceranges.choose(provider.spec, home, options, progress)
             provider.provision(options, progress)
         if not project.containers():
             if not existing or nodes != ["node-1", "node-2"]:
@@ -49,6 +51,12 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
         if missing := sorted(set(nodes) - set(provider.spec.node_names)):
             raise ClusterError(
                 f"the backup has {' and '.join(missing)}: run mk8s node add first, or use another --name"
+            )
+        if service_cidr != provider.spec.service_cidr:
+            raise ClusterError(
+                f"the backup has the Service range {service_cidr}, and cluster {home.name} has "
+                f"{provider.spec.service_cidr}: use another --name, or a new clone with "
+                f"MK8S_SERVICE_CIDR={service_cidr} in its .env"
             )
         command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
         keep = ["env", f"{_KEEP_ADMIN}=1"] if project.is_inside else []
@@ -84,6 +92,7 @@ def move_in(staged: Home, home: Home, progress: Progress) -> None:
     aside = previous_store.parent
     toolbox.copy_authorities(toolbox.PKI, aside / "pki")
     toolbox.copy_authorities(staged.pki, toolbox.PKI)
+    pki.record_service_range(toolbox.PKI, provider.spec.service_cidr)
     _move_files(home, aside)
     _move_files(staged, home.path)
     os.sync()

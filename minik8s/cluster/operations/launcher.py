@@ -71,6 +71,8 @@ class ClusterConfigFile:
         if stored and stored.host_is_node:  # only the settings of the whole cluster apply
             return up(options, progress)
         options.settings |= podnetwork.settings(self._config, stored, progress.note)
+        if options.service_cidr is None:
+            options.service_cidr = podnetwork.service_cidr(self._config, stored, progress.note)
         self._fill_nodes(options)
         if options.settings["proxy"] == "nftables" and shutil.which("nft") is None:
             raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")
@@ -79,10 +81,10 @@ class ClusterConfigFile:
         options.layout = options.layout or self._config.layout
         _check_names(options)
         _check_ports(options)
-        _choose_free_ports(options, progress)
+        chosen_ports = _choose_free_ports(options)
 
         result = up(options, progress)
-        for note in settings.unread_mounts(self._config, result.spec.runtime):
+        for note in (*chosen_ports, *settings.unread_mounts(self._config, result.spec.runtime)):
             progress.note(note)
         asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))
         self._load_images(result.home, progress)
@@ -171,8 +173,12 @@ def _check_ports(options: UpOptions) -> None:
             )
 
 
-def _choose_free_ports(options: UpOptions, progress: Progress) -> None:
-    """Give each mapping that has no host port the one that it had before, if that is available, or else a free one."""
+def _choose_free_ports(options: UpOptions) -> list[str]:
+    """Give each mapping that has no host port the one that it had before, if that is available, or else a free one.
+
+    Return a note for each, which is true once the cluster is up.
+    """
+    notes = []
     home = Home(options.name, options.parent)
     mappings = options.settings["published"]
     taken = {port for _, _, port, _, _ in mappings}
@@ -188,4 +194,5 @@ def _choose_free_ports(options: UpOptions, progress: Progress) -> None:
             port = ports.choose(previous or _FIRST_FREE_PORT, taken)
         taken.add(port)
         mappings[index] = [protocol, address, port, node, target]
-        progress.note(f"port {target}/{protocol} of {node} is published at {address}:{port}")
+        notes.append(f"port {target}/{protocol} of {node} is published at {address}:{port}")
+    return notes

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations import datadirs, orphans, relocation
+from minik8s.cluster.operations import _serviceranges, datadirs, orphans, relocation
 from minik8s.cluster.operations.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
@@ -210,6 +210,10 @@ def _preflight(provider: Provider, startup: Startup) -> None:
     port = startup.options.api_port
     if port is not None and not 0 <= port < 1 << 16:
         raise ClusterError(f"--api-port {port}: use 1 to 65535, or 0 to have one chosen")
+    if startup.stored:
+        _serviceranges.require_unchanged(startup.spec, startup.options)
+    else:
+        _serviceranges.choose(startup.spec, startup.home, startup.options, startup.progress)
     provider.preflight(startup)
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from minik8s.cluster.planning.parts import REST, Identity, Plan, Process, Request
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state.spec import Spec
 
 #: The network namespace of the ingress controller and the cloud provider.
 GATEWAY = "gateway-0"
@@ -99,7 +99,7 @@ def _cloud_provider(spec: Spec, home: Home) -> Process:
         flags += flags_of(load_balancers="false")
     if spec.settings.get("publish-services"):
         reserved = ",".join(map(str, sorted({*_MACHINE_PORTS, WIREGUARD_PORT + spec.slot, *spec.ports.values()})))
-        networks = ",".join([*spec.networks, SERVICE_CIDR])
+        networks = ",".join([*spec.networks, spec.service_cidr])
         flags += flags_of(publish_services="true", reserved_ports=reserved, cluster_networks=networks)
     if spec.host_is_node:
         flags += flags_of(manage_nodes="false")

@@ -17,6 +17,7 @@ class UpOptions(Modes):
     - ``kubernetes_version`` adds the control plane of that upstream release to ``upstream``.
     - ``layout`` is ``kubeadm`` for nodes with their own files and a control plane in static pods.
     - ``system_pods`` says which of kind's system pods a new cluster gets if it can: ``all``, ``addons`` or ``none``.
+    - ``service_cidr`` is the Services' range, or one of each IP family, comma-separated.
     - ``provider`` is ``supervisor`` or ``compose``.
     - ``timeout`` is in seconds; None waits as long as there is progress.
     """
@@ -39,3 +40,4 @@ class UpOptions(Modes):
     provider: str | None = None
     kubernetes_version: str | None = None
     system_pods: str = "none"
+    service_cidr: str | None = None

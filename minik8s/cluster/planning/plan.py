@@ -5,7 +5,7 @@ Each process could also be started by hand with its ``Process.command``.
 
 from minik8s.cluster.planning.parts import API, REST, STORE, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP, LOAD_BALANCER, Spec
+from minik8s.cluster.state.spec import CLUSTER_DOMAIN, LOAD_BALANCER, Spec
 
 _NODE_PORTS = range(30000, 32768)
 
@@ -131,7 +131,7 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
 
 def api_sans(spec: Spec) -> tuple[str, ...]:
     service = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kubernetes.default.svc.{CLUSTER_DOMAIN}")
-    return tuple(dict.fromkeys((*service, "localhost", KUBERNETES_SERVICE_IP, "127.0.0.1", spec.host_address)))
+    return tuple(dict.fromkeys((*service, "localhost", spec.kubernetes_service_ip, "127.0.0.1", spec.host_address)))
 
 
 def _add_scheduler(result: Plan, spec: Spec, home: Home) -> None:

@@ -1,18 +1,20 @@
 """Allocates a cluster's subnet and ports, which all clusters on a host compete for, and creates its network."""
 
 import contextlib
-from ipaddress import IPv4Network
+from dataclasses import replace
+from ipaddress import IPv4Network, ip_network
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network, podsubnet, ports
+from minik8s.cluster.host.networking import ipv6, network, overlaps, podsubnet, ports
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, machine_lock
-from minik8s.cluster.state.spec import LOAD_BALANCER, SERVICE_CIDR, Spec, others
+from minik8s.cluster.state.spec import LOAD_BALANCER, Spec, others
 
 _PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15")
 _EXAMPLE = "172.30.0.0/16"
+_ALTERNATIVES = (_EXAMPLE, "172.29.0.0/16", "100.80.0.0/16", "198.19.0.0/16")
 
 
 def allocate_network(
@@ -63,23 +65,27 @@ def _allocate_subnet(
     routes = network.foreign_routes(owner)
     previous = spec.subnet
     is_changed = options.subnet not in (None, previous)
-    can_renumber = not running and spec.members and not spec.is_origin
+    can_renumber = not running and network.can_renumber(spec)
     if home.exists() and not can_renumber:
         if is_changed:
             remedy = "take it down first" if running else "create another cluster"
             raise ClusterError(f"cluster {home.name} has the subnet {previous}; to change that, {remedy}")
-        if not running and (route := network.clash(previous, routes)):
-            progress.note(f"subnet {previous} overlaps {route}, and this cluster cannot change it")
         return
     is_established = home.exists() and not home.relocating.exists() and not network.is_taken(spec, owner)
     if is_established and not is_changed and not network.clash(previous, routes):
         return
 
+    def machine_user_of(subnet: str) -> str:
+        # The nameserver of a machine with this cluster may be one of its load balancers.
+        return network.clash(subnet, routes) or ("" if home.exists() else overlaps.nameserver_in(subnet))
+
     def user_of(subnet: str) -> str:
         if spec.has_custom_pod_subnet and IPv4Network(subnet).overlaps(IPv4Network(spec.cluster_cidr)):
             return "networking.podSubnet"
+        if IPv4Network(subnet).overlaps(IPv4Network(spec.service_cidr)):
+            return "the Service range"
         names = [other.name for other in neighbours if other.subnet == subnet]
-        return f"cluster {names[0]}" if names else network.clash(subnet, routes)
+        return f"cluster {names[0]}" if names else machine_user_of(subnet)
 
     if options.subnet and (user := user_of(options.subnet)):
         raise ClusterError(f"--subnet {options.subnet} overlaps {user}: choose another")
@@ -91,7 +97,9 @@ def _allocate_subnet(
     free = [slot for slot in slots if chosen or not user_of(f"10.{64 + slot}.0.0/16")]
     if not free:
         user = user_of(f"10.{64 + slots[0]}.0.0/16")
-        problem = f"{user} leaves no subnet from 10.64.0.0/16 to 10.95.0.0/16: use another, as in --subnet {_EXAMPLE}"
+        example = next((subnet for subnet in _ALTERNATIVES if not user_of(subnet)), "")
+        remedy = f"use another, as in --subnet {example}" if example else "choose a free /16 with --subnet"
+        problem = f"{user} leaves no subnet from 10.64.0.0/16 to 10.95.0.0/16: {remedy}"
         if not is_established:
             raise ClusterError(problem)
         progress.note(f"this cluster keeps {previous} and hides those addresses, because {problem}")
@@ -101,7 +109,9 @@ def _allocate_subnet(
         network.remove(spec, owner)  # what a crash left has the previous addresses
     network.release(owner)
     reserved = network.reserved_slots()
-    candidates = [slot for slot in free if slot not in reserved] or free
+    unreserved = [slot for slot in free if slot not in reserved] or free
+    ipv6_users = _ipv6_users(spec, unreserved) if spec.dual else {}
+    candidates = [slot for slot in unreserved if not ipv6_users.get(slot)] or unreserved
     if not home.exists() or spec.slot not in candidates:
         spec.slot = candidates[0]
     spec.settings.pop("subnet", None)
@@ -110,6 +120,22 @@ def _allocate_subnet(
     elif home.exists() and spec.subnet != previous:
         user = user_of(previous) or "another cluster"
         progress.note(f"subnet {previous} is in use by {user}: this cluster gets {spec.subnet}")
+    elif not home.exists() and (user := machine_user_of(usual := f"10.{64 + slots[0]}.0.0/16")):
+        progress.note(f"subnet {usual} is in use by {user}: this cluster gets {spec.subnet}")
+    if spec.slot != unreserved[0] and (user := ipv6_users.get(unreserved[0], "")):
+        usual = ipv6.subnet(replace(spec, slot=unreserved[0]))
+        progress.note(f"subnet {usual} is in use by {user}: this cluster gets {ipv6.subnet(spec)}")
+
+
+def _ipv6_users(spec: Spec, slots: list[int]) -> dict[int, str]:
+    """Describe, for each slot, what overlaps its IPv6 subnet."""
+    routes = overlaps.machine_routes(6)
+    services = ip_network(spec.service_cidr6)
+    subnets = {slot: ipv6.subnet(replace(spec, slot=slot)) for slot in slots}
+    return {
+        slot: "the Service range" if services.overlaps(ip_network(subnet)) else network.clash(subnet, routes)
+        for slot, subnet in subnets.items()
+    }
 
 
 def check_subnet(subnet: str, spec: Spec) -> None:
@@ -118,8 +144,9 @@ def check_subnet(subnet: str, spec: Spec) -> None:
         is_valid = subnet.endswith(".0.0/16") and any(map(IPv4Network(subnet).subnet_of, map(IPv4Network, _PRIVATE)))
     except ValueError:
         is_valid = False
-    if not is_valid or subnet == SERVICE_CIDR:
-        raise ClusterError(f"--subnet {subnet}: use a private /16, such as {_EXAMPLE}; Services have {SERVICE_CIDR}")
+    services = spec.service_cidr
+    if not is_valid or IPv4Network(subnet).overlaps(IPv4Network(services)):
+        raise ClusterError(f"--subnet {subnet}: use a private /16, such as {_EXAMPLE}; Services have {services}")
     if spec.rootless or not spec.bridged:
         raise ClusterError("--subnet needs root: without it, a cluster takes no subnet from this machine")
 

@@ -57,6 +57,9 @@ def test_the_services_are_the_plans_components():
 def test_a_service_has_the_plans_flags(service):
     process = planned_processes()[planned_name(service)]
     command = SERVICES[service]["command"].rpartition(" -- ")[2]
+    if "SERVICE_CIDR" in command:
+        assert SERVICES[service]["environment"]["SERVICE_CIDR"] == "${MK8S_SERVICE_CIDR:-10.96.0.0/16}"
+        command = command.replace("$$SERVICE_CIDR", "10.96.0.0/16").replace("$${SERVICE_CIDR%.*}", "10.96.0")
     written = flags(re.sub(r"\$\$(NODE|HOSTNAME)", service.removesuffix("-proxy"), command))
     different = {name for name, _ in written.items() ^ flags(" ".join(process.flags)).items()}
     assert different <= DIFFERENCES.get(re.sub(r"(-node)?-\d", "", process.name), set())

@@ -50,6 +50,9 @@ def _translated(document: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
     api = document.get("kubeAPI") or {}
     api_port = _integer(api.get("hostPort") or 0, "kubeAPI.hostPort", 0, _HIGHEST_PORT)
     config: dict[str, Any] = {"name": name, "nodes": nodes, "networking": {"apiServerPort": api_port}}
+    service_ranges = [_service_range(entry) for entry in _k3s_options(document).get("extraArgs") or []]
+    if any(service_ranges):
+        config["networking"]["serviceSubnet"] = list(filter(None, service_ranges))[-1]
     if api.get("host"):
         config["listen"] = [api["host"]]
     return config, notes + _nested_field_notes(document) + _ignored_field_notes(document)
@@ -62,6 +65,13 @@ def _new_nodes(cluster: str, role: str, count: int) -> list[_Node]:
 
 def _k3s_options(document: dict[str, Any]) -> dict[str, Any]:
     return (document.get("options") or {}).get("k3s") or {}
+
+
+def _service_range(entry: Any) -> str:
+    """Return the value of an entry of ``extraArgs`` if it is k3s's ``--service-cidr``."""
+    argument = entry.get("arg") if isinstance(entry, dict) else entry
+    flag, _, value = str(argument).partition("=")
+    return value if flag == "--service-cidr" else ""
 
 
 def _label(entry: dict[str, Any], nodes: list[_Node], servers: int) -> list[str]:
@@ -77,7 +87,14 @@ def _ignored_field_notes(document: dict[str, Any]) -> list[str]:
     options = document.get("options") or {}
     ignored = sorted(document.keys() - _KNOWN)
     ignored += [f"options.{key}" for key in sorted(options.keys() - {"k3s"})]
-    ignored += [f"options.k3s.{key}" for key in sorted(_k3s_options(document).keys() - {"nodeLabels"})]
+    k3s = _k3s_options(document)
+    arguments = k3s.get("extraArgs") or []
+    has_service_range = any(map(_service_range, arguments))
+    read = {"nodeLabels", "extraArgs"} if has_service_range else {"nodeLabels"}
+    ignored += [f"options.k3s.{key}" for key in sorted(k3s.keys() - read)]
+    if has_service_range:
+        others = [number for number, entry in enumerate(arguments) if not _service_range(entry)]
+        ignored += [f"options.k3s.extraArgs[{number}]" for number in others]
     return [f"{field} has no effect: it applies only to k3d's containers or to k3s" for field in ignored]
 
 

@@ -1,4 +1,4 @@
-"""Converts ``networking.podSubnet`` and ``disableDefaultCNI`` to settings. Both are fixed when a cluster is created."""
+"""Converts ``networking.podSubnet``, ``serviceSubnet`` and ``disableDefaultCNI``, which are fixed at creation."""
 
 from collections.abc import Callable
 from ipaddress import ip_network
@@ -30,6 +30,16 @@ def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) 
     if networking.disableDefaultCNI:
         return {"pod-subnet": pod_range, "own-cni": True}
     return {"pod-subnet": pod_range}
+
+
+def service_cidr(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> str | None:
+    """Return the Service ranges to ask for. Earlier releases ignored the field, so their clusters get only a note."""
+    ranges = config.networking.serviceSubnet
+    if ranges and stored and not stored.has_service_subnet:
+        if not set(ranges.split(",")) <= set(stored.service_cidrs.split(",")):
+            note(f"networking.serviceSubnet has no effect: this cluster was created with {stored.service_cidrs}")
+        return None
+    return ranges or None
 
 
 def _check_size(pod_range: str, config: Cluster) -> None:

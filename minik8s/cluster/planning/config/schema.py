@@ -20,7 +20,7 @@ from pydantic import (
 )
 
 from minik8s.apimachinery import hollow, hollowbehavior, names, quantity
-from minik8s.cluster.state.spec import SERVICE_CIDR
+from minik8s.cluster.planning import servicecidr
 from minik8s.componentbase.flags import duration
 
 Component = Literal["etcd", "apiserver", "scheduler", "controllers", "kubelet", "proxy"]
@@ -35,7 +35,6 @@ IGNORED_FIELDS = {
     "runtimeConfig": "all implemented APIs are always served; upstream's API server gets it",
     "containerdConfigPatches": _NO_CONTAINERD,
     "containerdConfigPatchesJSON6902": _NO_CONTAINERD,
-    "networking.serviceSubnet": "Services have 10.96.0.0/16",
     "networking.dnsSearch": "pods have the search list of this machine",
     "nodes[].image": "nodes are not containers, and run minik8s's own version",
     "nodes[].gpus": "pods get no GPUs",
@@ -90,11 +89,13 @@ def _pod_subnets(text: str) -> str:
     for network in (network for network in networks if network.version == 4):
         if not 8 <= network.prefixlen <= 24:
             raise ValueError(f"{network}: each node gets a /24, so use a prefix length from 8 to 24")
-        if network.overlaps(ip_network(SERVICE_CIDR)):
-            raise ValueError(f"{network} overlaps {SERVICE_CIDR}, which Services have")
         if network.is_loopback or network.is_multicast or network.is_reserved or not network.network_address.packed[0]:
             raise ValueError(f"{network} has no addresses that pods can use")
     return ",".join(map(str, networks))
+
+
+def _service_subnets(text: str) -> str:
+    return ",".join(servicecidr.parse(text).values()) if text else ""
 
 
 def _not_boolean(value: Any) -> Any:
@@ -178,8 +179,8 @@ class Networking(_Model):
     kubeProxyMode: Literal["", "iptables", "nftables", "ipvs", "none"] = ""
     podSubnet: Annotated[str, AfterValidator(_pod_subnets)] = ""
     disableDefaultCNI: bool = False
+    serviceSubnet: Annotated[str, AfterValidator(_service_subnets)] = ""
     # Accepted for kind, and ignored
-    serviceSubnet: str = ""
     dnsSearch: list[str] | None = None
 
 

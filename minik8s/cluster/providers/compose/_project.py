@@ -154,6 +154,7 @@ class Project:
             "MK8S_HTTP_PORT": r"--http-port=(\d+)",
             "MK8S_HTTPS_PORT": r"--https-port=(\d+)",
             "MK8S_DASHBOARD_PORT": r"MK8S_DASHBOARD_PUBLISHED_PORT=(\d+)",
+            "MK8S_SERVICE_CIDR": r"\bSERVICE_CIDR=([\d./]+)",
             "MK8S_SUBNET_PREFIX": r"\bADDRESS=([\d.]+)\.\d+",
         }
         matches = {name: re.search(pattern, " ".join(words)) for name, pattern in patterns.items()}

@@ -13,6 +13,7 @@ import contextlib
 import os
 import sys
 from dataclasses import dataclass
+from ipaddress import IPv4Network
 from pathlib import Path
 
 import orjson
@@ -20,17 +21,20 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.certs.kubeconfig import Access, render, save
+from minik8s.cluster.planning import servicecidr
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.providers.compose._renewal import ARGUMENTS
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import write
-from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP
+from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KIND_POD_CIDR, SERVICE_CIDR
 from minik8s.componentbase.host import statefile
 
 _SERVICE = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kubernetes.default.svc.{CLUSTER_DOMAIN}")
 _LOCAL = ("localhost", "127.0.0.1")
 #: Add-on -> the user that it runs as.
 _ADDONS = {"ingress": "minik8s:ingress-controller", "cloud": "system:cloud-controller-manager"}
+#: The file beside the CA that records a Service range other than the default.
+_SERVICE_RANGE = "service-cidr"
 _PROXY = Request("proxy", "system:kube-proxy", client=True)
 
 
@@ -55,7 +59,8 @@ def components(options: argparse.Namespace) -> list[Component]:
     endpoint = getattr(options, "control_plane_endpoint", "")
     urls = [f"https://{endpoint or name}:6443" for name, _ in options.apiserver]
     wanted = [_member(name) for name in options.member]
-    wanted += [_api_server(name, address, endpoint) for name, address in options.apiserver]
+    service_ip = str(IPv4Network(getattr(options, "service_cidr", SERVICE_CIDR))[1])
+    wanted += [_api_server(name, address, endpoint, service_ip) for name, address in options.apiserver]
     for number in range(options.replicas):
         url = urls[number % len(urls)]
         wanted += [_scheduler(f"scheduler-{number}", url), _controllers(f"controllers-{number}", url)]
@@ -76,8 +81,8 @@ def _member(name: str) -> Component:
     return Component(name, tuple(requests), ("etcd/ca.crt",))
 
 
-def _api_server(name: str, address: str, endpoint: str) -> Component:
-    sans = tuple(dict.fromkeys((*_SERVICE, *_LOCAL, KUBERNETES_SERVICE_IP, name, address, endpoint or name)))
+def _api_server(name: str, address: str, endpoint: str, service_ip: str) -> Component:
+    sans = tuple(dict.fromkeys((*_SERVICE, *_LOCAL, service_ip, name, address, endpoint or name)))
     requests = (
         Request("apiserver", "kube-apiserver", sans=sans, server=True),
         Request("apiserver-etcd-client", "kube-apiserver-etcd-client", client=True, authority="etcd/ca"),
@@ -138,6 +143,40 @@ def _named(text: str) -> tuple[str, str]:
     return name, address
 
 
+def _service_range(text: str) -> str:
+    try:
+        is_usable = servicecidr.parse(text) == {4: text} and IPv4Network(text).prefixlen <= 24
+    except ValueError:
+        is_usable = False
+    if not is_usable:
+        raise argparse.ArgumentTypeError(f"{text!r}: want an IPv4 network from /12 to /24, such as 10.112.0.0/16")
+    return text
+
+
+def record_service_range(folder: Path, cidr: str) -> None:
+    """Record the Service range of the cluster whose CA is, or will be, in ``folder``."""
+    if cidr == SERVICE_CIDR:
+        (folder / _SERVICE_RANGE).unlink(missing_ok=True)
+    else:
+        statefile.write(folder / _SERVICE_RANGE, cidr.encode())
+
+
+def _keep_service_range(folder: Path, cidr: str) -> None:
+    """Record a new cluster's Service range. Raise ClusterError if an existing cluster has another."""
+    if not (folder / "ca.key").exists():
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        record_service_range(folder, cidr)
+        return
+    record = folder / _SERVICE_RANGE
+    current = record.read_text() if record.exists() else SERVICE_CIDR
+    if cidr != current:
+        raise ClusterError(
+            f"this cluster was made with the Service range {current}, in which its Services have their addresses.\n"
+            f"To keep the cluster, set this in .env: MK8S_SERVICE_CIDR={current}\n"
+            f"To delete it and start one with {cidr}, run: docker compose down --volumes"
+        )
+
+
 def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m minik8s.cluster.pki", description=__doc__, allow_abbrev=False)
     parser.add_argument("--folder", required=True, type=Path)
@@ -159,7 +198,15 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument(
         "--admin-server", default="https://127.0.0.1:6443", help="the server URL in the admin's kubeconfig"
     )
+    parser.add_argument(
+        "--service-cidr",
+        default=SERVICE_CIDR,
+        type=_service_range,
+        help="the Services' range (default: $MK8S_SERVICE_CIDR, or 10.96.0.0/16)",
+    )
     added = [f"--node={node}" for node in os.environ.get("MK8S_ADDED_NODES", "").split()]  # by mk8s node add
+    if service_cidr := os.environ.get("MK8S_SERVICE_CIDR"):  # as an argument, so that renewals have it
+        added.append(f"--service-cidr={service_cidr}")
     arguments = added + (sys.argv[1:] if argv is None else argv)
     options = parser.parse_args(arguments)
     if not options.apiserver:
@@ -167,7 +214,14 @@ def main(argv: list[str] | None = None) -> int:
     wanted = components(options)
     if len({component.name for component in wanted}) < len(wanted):
         parser.error("duplicate component name: each needs its own directory")
+    for name, address in (*options.apiserver, *options.node):
+        with contextlib.suppress(ValueError):  # it may be a name, or IPv6
+            if IPv4Network(address).overlaps(IPv4Network(options.service_cidr)):
+                parser.error(f"the Service range {options.service_cidr} contains {address}, which {name} has")
+    if service_cidr and IPv4Network(options.service_cidr).overlaps(IPv4Network(KIND_POD_CIDR)):
+        parser.error(f"MK8S_SERVICE_CIDR={service_cidr} overlaps {KIND_POD_CIDR}, which pods have")
     try:
+        _keep_service_range(options.folder, options.service_cidr)
         created = _write_all(options.folder, options.name, wanted)
         with contextlib.suppress(OSError):  # a cluster must start on a full disk; admin then checks again
             statefile.write(options.folder / ARGUMENTS, orjson.dumps(arguments))

@@ -73,6 +73,9 @@ class ComposeProvider(Provider):
         spec.etcd = 3 if len(named("etcd")) > 1 else 1
         spec.apiservers = len(named("apiserver")) or 1
         spec.settings["compose"] = {"COMPOSE_PROJECT_NAME": self.project.name}
+        for container in self.project.containers().values():
+            if service_cidr := environment_of(container).get("SERVICE_CIDR"):
+                spec.settings["service-subnet"] = service_cidr
         return plan.with_nodes(spec, named("node"))
 
     @property
@@ -469,6 +472,17 @@ class ComposeProvider(Provider):
         pods = mount_at(self._alive("admin"), "/pods")["Source"]
         purge = ("-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={dockerhost.DEFAULT}")
         self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
+
+    def answers_at(self, address: str, port: int) -> bool:
+        """Return whether a running container on the cluster's network has this address, or publishes the port there."""
+        with self.project.engine() as api:
+            containers = api.containers(filters={"network": f"{self.project.name}_cluster"})
+        for container in containers:
+            published = [(entry.get("IP"), entry.get("PublicPort")) for entry in container["Ports"] or ()]
+            addresses = [entry["IPAddress"] for entry in container["NetworkSettings"]["Networks"].values()]
+            if (address, port) in published or address in addresses:
+                return True
+        return False
 
     def has_image(self, name: str) -> bool:
         return self.project.has_image(name)

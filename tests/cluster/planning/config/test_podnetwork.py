@@ -46,7 +46,6 @@ def test_existing_cluster_keeps_its_pod_network_and_says_so(tmp_path):
         ("pods", "does not appear to be"),
         ("fd00::/56", "give one IPv4 range"),
         ("10.9.0.0/25", "from 8 to 24"),
-        ("10.0.0.0/8", "which Services have"),
         ("127.0.0.0/16", "no addresses that pods can use"),
         ("10.9.0.0/24", "too small for 2 nodes"),
     ],
