@@ -5,7 +5,7 @@
 
 The kubelet and the proxy manage the inside of a node (cbr0, pods, Services). This module manages the veth pairs, the
 addresses, the host's routes to the pods and the host's packet filter. It uses netlink, so it needs no ``ip``, and it
-writes the filter rules through nf_tables where ``iptables`` is not installed.
+writes the filter rules through nf_tables where ``iptables`` does not work.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ from minik8s.cluster.host.networking import edge, firewall, ipv6, packetfilter
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.componentbase.host import programs, system
-from minik8s.componentbase.linux import netns, nftables
+from minik8s.componentbase.linux import netns, nftables, xtables
 from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.linux.routepolicy import LOCAL_TABLE, MAIN_TABLE, RoutePolicy
@@ -46,18 +46,17 @@ def netns_error() -> str:
 
 
 def has_iptables() -> bool:
-    return shutil.which("iptables-restore") is not None
+    """Return whether iptables is installed, and can add our rules."""
+    return not xtables.error()
 
 
 def packet_filter_error() -> str:
     """Return why NAT rules cannot be written in this network namespace, or an empty string if they can."""
-    if has_iptables():
-        return ""
     try:
         with Nftables() as netlink:
             netlink.chains()
     except OSError:
-        return "iptables is missing (Debian package iptables), and the kernel has no nf_tables"
+        return "" if has_iptables() else f"{xtables.error()}, and the kernel has no nf_tables"
     return ""
 
 
@@ -65,7 +64,7 @@ def missing_program() -> str:
     """Name a missing program that a cluster on several machines needs; empty when all are installed."""
     if shutil.which("ip") is None:
         return "the command ip is missing (Debian package iproute2)"
-    return "" if has_iptables() else "iptables is missing (Debian package iptables)"
+    return "" if has_iptables() else xtables.error()
 
 
 def run(command: list[str], stdin: str = "") -> str:

@@ -154,6 +154,10 @@ class ComposeProvider(Provider):
             return ""
         return f"\nthe containers keep running, so that you can repair them; then run: {self.start_command}"
 
+    def editable_flags(self, component: str) -> list[str]:
+        container = self._components().get(component)
+        return list(container["Args"]) if container else []
+
     def flag_advice(self, component: str) -> str:
         directory = "the clone" if self.project.is_inside else self.project.directory
         return f"if a flag is wrong, correct it in the Compose files in {directory}, and run: docker compose up -d"
