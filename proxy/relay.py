@@ -5,7 +5,7 @@ import logging
 import socket
 from typing import Any
 
-from minik8s.componentbase.net.relay import join, reset
+from minik8s.componentbase.net.relay import Connection, join, reset
 from minik8s.componentbase.world import World, current_world
 from minik8s.proxy.balancer import Balancer
 
@@ -14,6 +14,7 @@ log = logging.getLogger(__name__)
 _CONNECT_SECONDS = 2.0
 #: A UDP flow is closed after this long without a datagram.
 UDP_IDLE_SECONDS = 60.0
+#: Beyond this, a new client displaces the one that has been silent for longest. DNS clients never reuse a port.
 _MAX_UDP_CLIENTS = 1024
 
 Address = tuple[str, int]
@@ -53,11 +54,14 @@ class TcpRelay:
         try:
             backend = await self._connect(writer)
             if backend is not None:
-                await join((reader, writer), backend)
+                await self._join((reader, writer), backend)
         except OSError as error:
             log.debug("a connection ended: %s", error)
         finally:
             reset(writer.transport)  # without an endpoint, this stands in for a refusal
+
+    async def _join(self, client: Connection, backend: Connection) -> None:
+        await join(client, backend)
 
     async def _connect(self, client: asyncio.StreamWriter) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
         """Connect to the first endpoint that answers, in the balancer's order. Return None if none does."""
@@ -105,16 +109,15 @@ class UdpRelay(asyncio.DatagramProtocol):
         self._transport = transport
 
     def datagram_received(self, data: bytes, addr: Address) -> None:
-        flow = self._flows.get(addr)
+        flow = self._flows.pop(addr, None)
         if flow is None:
             if len(self._flows) >= _MAX_UDP_CLIENTS:
-                log.warning("datagram of %s dropped: %d clients already", addr[0], len(self._flows))
-                return
+                next(iter(self._flows.values())).close()
             flow = _UdpFlow(self, addr)
-            self._flows[addr] = flow
             task = asyncio.ensure_future(self._open(flow, addr))
             self._opening.add(task)
             task.add_done_callback(self._opening.discard)
+        self._flows[addr] = flow  # last, as the most recently used
         flow.send(data)
 
     async def _open(self, flow: "_UdpFlow", client: Address) -> None:
@@ -192,6 +195,8 @@ class _UdpFlow(asyncio.DatagramProtocol):
             self._idle_timer = asyncio.get_running_loop().call_later(UDP_IDLE_SECONDS, self.close)
 
     def close(self) -> None:
+        if self._closed:  # the client may have a new flow by now
+            return
         self._closed = True
         self._idle_timer.cancel()
         self._relay.forget(self._client)

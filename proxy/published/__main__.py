@@ -9,6 +9,7 @@ relays both ways: NodePorts listen on 127.0.0.1, and outbound traffic leaves thr
 
 import asyncio
 import contextlib
+import os
 import re
 import resource
 import socket
@@ -25,6 +26,7 @@ from minik8s.componentbase.options import Logging, Serving
 from minik8s.componentbase.world import enter
 from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.published._splice import SplicingRelay
 from minik8s.proxy.relay import TcpRelay, UdpRelay
 
 _MAPPING = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\|[\d.]+:\d+)*)")
@@ -86,7 +88,9 @@ class _FromFile(Balancer):
 def _relay(protocol: str, targets: Iterable[tuple[str, int]], backends_file: str = "") -> TcpRelay | UdpRelay:
     balancer = _FromFile(backends_file) if backends_file else _InOrder(time.monotonic)
     balancer.update([Endpoint(*t, local=True, ready=True, serving=True, terminating=False) for t in targets], 0)
-    return TcpRelay(balancer) if protocol == "tcp" else UdpRelay(balancer)
+    if protocol == "udp":
+        return UdpRelay(balancer)
+    return SplicingRelay(balancer) if hasattr(os, "splice") else TcpRelay(balancer)
 
 
 async def run(options: Options) -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import itertools
+import os
 import socket
 from functools import partial
 from unittest.mock import AsyncMock, Mock, patch
@@ -25,6 +26,7 @@ from minik8s.componentbase.net import asgi, relay
 from minik8s.componentbase.net.httpstream import Location
 from minik8s.kubelet.server import streams as kubelet_streams
 from minik8s.operatorcheck import _proxy as check_proxy
+from minik8s.proxy.published._splice import SplicingRelay
 from minik8s.proxy.relay import TcpRelay
 from tests.addons.ingress import proxying
 from tests.waiting import stretched
@@ -48,11 +50,15 @@ def port_of(stack, server):
     return server.sockets[0].getsockname()[1]
 
 
-async def service(stack, backend):
-    tcp = TcpRelay(Mock(choices=lambda _: [Mock(ip=backend.host, port=backend.port)]))
+async def service(stack, backend, kind=TcpRelay):
+    tcp = kind(Mock(choices=lambda _: [Mock(ip=backend.host, port=backend.port)]))
     await tcp.start("127.0.0.1", 0)
     stack.push_async_callback(tcp.stop)
     return port_of(stack, tcp._server)
+
+
+async def published(stack, backend):
+    return await service(stack, backend, SplicingRelay if hasattr(os, "splice") else TcpRelay)
 
 
 async def ingress(stack, backend):
@@ -154,7 +160,9 @@ async def leave(port, accepted, moment, side, is_reset, passes_resets):
     with contextlib.closing(client), contextlib.closing(server):
         await server_reader.readuntil(b"\r\n\r\n")
         server.write(response)
-        if b"part" in response:
+        if passes_resets:  # closing with unread data would be a reset
+            await client_reader.readexactly(len(response))
+        elif b"part" in response:
             await client_reader.readuntil(b"part")
         leaving, remaining = (client, server_reader) if side == "client" else (server, client_reader)
         relay.reset_on_close(leaving.transport, is_reset)
@@ -169,6 +177,7 @@ UPGRADES = [moment for moment in MOMENTS if "upgrade" in moment]
 #: Each relay, and the moments at which it has a connection to the server.
 RELAYS = {
     **dict.fromkeys([service, ingress, pod, aggregated_api, mk8s_proxy, port_forward, upstream_port_forward], MOMENTS),
+    published: MOMENTS,
     operator_check: [moment for moment in MOMENTS if moment != "during the request"],
     api_logs: [moment for moment in MOMENTS if moment not in UPGRADES],
     api_exec: UPGRADES,
@@ -185,7 +194,7 @@ def test_the_other_side_is_closed(start):
             async with contextlib.AsyncExitStack() as stack:
                 accepted, port = await backend_for_one_connection(stack)
                 port = await start(stack, Location("127.0.0.1", port))
-                leaving = leave(port, accepted, moment, side, is_reset, passes_resets=start is service)
+                leaving = leave(port, accepted, moment, side, is_reset, passes_resets=start in (service, published))
                 try:
                     await asyncio.wait_for(leaving, stretched(20))
                 except ConnectionResetError:
