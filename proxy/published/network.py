@@ -2,11 +2,14 @@
 
 import asyncio
 import socket
+from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
-from typing import Any
+from typing import Any, TypeVar
 
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.world import World
+
+T = TypeVar("T")
 
 
 class Network(World):
@@ -20,10 +23,13 @@ class Network(World):
     def __init__(self, path: str | Executor) -> None:
         self._executor = ThreadPoolExecutor(1, "network", netns.enter, (path,)) if isinstance(path, str) else path
 
+    async def call(self, function: Callable[[], T]) -> T:
+        """Call ``function`` in the namespace. Sockets that it opens stay there."""
+        return await asyncio.get_running_loop().run_in_executor(self._executor, function)
+
     async def _socket(self, kind: int, host: str) -> socket.socket:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._executor, socket.socket, family, kind | socket.SOCK_NONBLOCK)
+        return await self.call(lambda: socket.socket(family, kind | socket.SOCK_NONBLOCK))
 
     async def listen(self, kind: int, host: str, port: int) -> socket.socket:
         """Return a socket of type ``kind`` (such as ``socket.SOCK_STREAM``) bound in the namespace."""

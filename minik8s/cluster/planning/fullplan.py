@@ -15,7 +15,7 @@ from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 #: The network namespace that stands in for the host.
 HOST = "host"
 HOST_PATH = f"/run/netns/{HOST}"
-#: The port of the relay that carries outgoing TCP and DNS to the machine's network.
+#: The port of the relay that carries outgoing TCP and UDP to the machine's network.
 EGRESS_PORT = 10253
 _BIND = "--bind-address="
 

@@ -1,6 +1,6 @@
-"""Lists and deletes the kernel's conntrack entries of UDP flows, for Services and for hostPorts.
+"""Reads and deletes the kernel's conntrack entries of UDP flows, for Services, hostPorts and rootless egress.
 
-The two netlink requests are encoded by hand. Layouts: linux/netfilter/nfnetlink_conntrack.h.
+The netlink requests are encoded by hand. Layouts: linux/netfilter/nfnetlink_conntrack.h.
 """
 
 import errno
@@ -10,7 +10,7 @@ import struct
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from minik8s.componentbase.linux.netlink import ACK, DUMP, NESTED, REQUEST, attribute, attributes
+from minik8s.componentbase.linux.netlink import ACK, DUMP, NESTED, REQUEST, attribute, attribute_list, attributes
 
 _NETLINK_NETFILTER = 12
 _CTNETLINK = 1 << 8
@@ -33,10 +33,12 @@ _CTA_PROTO_SRC_PORT = 2
 _CTA_PROTO_DST_PORT = 3
 
 _TIMEOUT = 5
-_RECEIVE_BYTES = 1 << 20
+_RECEIVE_BYTES = 1 << 16
 
 _HEADER = struct.Struct("=IHHII")
 _FAMILY = struct.Struct("=BBH")
+
+_Address = tuple[str, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +69,29 @@ class Conntrack:
         return self
 
     def __exit__(self, *exc: object) -> None:
+        self.close()
+
+    def close(self) -> None:
         self._socket.close()
+
+    def original_udp_addresses(self, client: _Address, server: _Address) -> tuple[_Address, _Address]:
+        """Return the source and the destination that an IPv4 flow had before NAT, given those that the server sees.
+
+        Raises FileNotFoundError if there is no such flow.
+        """
+        addresses = attribute(_CTA_IP_V4_SRC, socket.inet_aton(server[0]))
+        addresses += attribute(_CTA_IP_V4_DST, socket.inet_aton(client[0]))
+        protocol = attribute(_CTA_PROTO_NUM, bytes([socket.IPPROTO_UDP]))
+        protocol += attribute(_CTA_PROTO_SRC_PORT, server[1].to_bytes(2))
+        protocol += attribute(_CTA_PROTO_DST_PORT, client[1].to_bytes(2))
+        reply = attribute(_CTA_TUPLE_IP | NESTED, addresses) + attribute(_CTA_TUPLE_PROTO | NESTED, protocol)
+        entry = next(self._request(_GET, 0, self._family + attribute(_CTA_TUPLE_REPLY | NESTED, reply)))
+        original = next(value for kind, value in attribute_list(entry[_FAMILY.size :]) if kind == _CTA_TUPLE_ORIG)
+        parts = attributes(original)
+        ips = attributes(parts[_CTA_TUPLE_IP])
+        ports = attributes(parts[_CTA_TUPLE_PROTO])
+        source = (socket.inet_ntoa(ips[_CTA_IP_V4_SRC]), int.from_bytes(ports[_CTA_PROTO_SRC_PORT]))
+        return source, (socket.inet_ntoa(ips[_CTA_IP_V4_DST]), int.from_bytes(ports[_CTA_PROTO_DST_PORT]))
 
     def udp_flows(self) -> list[Flow]:
         flows = (_flow(body[_FAMILY.size :]) for body in self._request(_GET, DUMP, self._family))

@@ -22,7 +22,7 @@ import subprocess
 import sys
 import traceback
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_network
 from pathlib import Path
 from typing import TypeVar
@@ -33,15 +33,15 @@ from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning.fullplan import EGRESS_PORT, HOST_PATH
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux import netns, syscalls
 from minik8s.componentbase.linux import nftables as nft
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
 
 _LOOPBACK_CHAIN = "MK8S-LOOPBACK"
-#: Exempts a pod range that the user chose from the relay.
+#: Exempts the cluster's own address ranges from the relay.
 _PODS_CHAIN = "MK8S-PODS"
-_CLUSTER_SUBNETS = "10.64.0.0/11"
+_MULTICAST_AND_BROADCAST = "224.0.0.0/3"
 #: The routing table that gives redirected packets a route.
 _TABLE = 100
 _TCP_RULE_PRIORITY = 40000
@@ -348,7 +348,7 @@ def _unavailable(action: str, number: int) -> RootlessUnavailable:
 def _create_host_network() -> None:
     """Create and enter the network namespace that stands in for the host.
 
-    Outgoing TCP and DNS are redirected to a relay (``proxy/published``). Other traffic has no route.
+    Outgoing TCP and UDP are redirected to a relay (``proxy/published``). Other traffic has no route.
     """
     try:
         netns.enter_new(Path(HOST_PATH))
@@ -361,7 +361,7 @@ def _create_host_network() -> None:
         if network.has_iptables():
             _redirect_by_iptables()
         else:
-            _redirect_by_nftables(None)
+            _redirect_by_nftables()
     except OSError as error:
         raise RootlessUnavailable(f"no network can be made: {error.strerror}") from None
     except ClusterError as error:
@@ -369,38 +369,36 @@ def _create_host_network() -> None:
 
 
 def _redirect_by_iptables() -> None:
-    external = f"! -d {_CLUSTER_SUBNETS} -m addrtype ! --dst-type LOCAL"
+    external = "-m addrtype ! --dst-type LOCAL"
     to_relay = f"-j REDIRECT --to-ports {EGRESS_PORT}"
     rules = f"""*nat
 :{_LOOPBACK_CHAIN} - [0:0]
 :{_PODS_CHAIN} - [0:0]
 -A PREROUTING -j {_PODS_CHAIN}
--A OUTPUT -j {_PODS_CHAIN}
--A PREROUTING -d {SERVICE_CIDR} -j RETURN
+-A PREROUTING -d {_MULTICAST_AND_BROADCAST} -j RETURN
 -A PREROUTING {external} -p tcp {to_relay}
--A PREROUTING {external} -p udp --dport 53 {to_relay}
+-A PREROUTING {external} -p udp {to_relay}
+-A OUTPUT -p udp --dport {_DNS_PORT} {to_relay}
+-A OUTPUT -j {_PODS_CHAIN}
 -A OUTPUT {external} -p tcp {to_relay}
--A OUTPUT -p udp --dport 53 {to_relay}
 -A OUTPUT -d 127.0.0.0/8 -p tcp -j {_LOOPBACK_CHAIN}
 COMMIT
 """
     network.run(["iptables-restore"], rules)
 
 
-def _redirect_by_nftables(own_ports: list[int] | None, pod_range: str = "") -> None:
-    """Write the egress redirect rules with nftables; with ``own_ports``, also those of :func:`share_loopback`."""
-    loopback = "127.0.0.0/8"
+def _redirect_by_nftables(
+    own_ports: Sequence[int] = (), own_ranges: Sequence[str] = (), service_ranges: Sequence[str] = ()
+) -> None:
+    """Write the redirect rules with nftables. The arguments are the exemptions of :func:`share_loopback`."""
     to_relay = nft.redirect(EGRESS_PORT)
-    external = nft.daddr(_CLUSTER_SUBNETS, negate=True) + nft.daddr(loopback, negate=True)
-    if pod_range:
-        external += nft.daddr(pod_range, negate=True)
     tcp = nft.protocol("tcp")
-    dns = nft.protocol("udp", _DNS_PORT)
-    output = [external + tcp + to_relay, dns + to_relay]
-    if own_ports is not None:
-        output += [nft.protocol("tcp", port) + nft.ACCEPT for port in own_ports]
-        output.append(nft.daddr(loopback) + tcp + to_relay)
-    prerouting = [nft.daddr(SERVICE_CIDR) + nft.ACCEPT, external + tcp + to_relay, external + dns + to_relay]
+    output = [nft.protocol("udp", _DNS_PORT) + to_relay]
+    output += [nft.daddr(cidr) + nft.ACCEPT for cidr in own_ranges]
+    output += [nft.daddr("127.0.0.0/8") + nft.protocol("tcp", port) + nft.ACCEPT for port in own_ports]
+    output.append(tcp + to_relay)
+    prerouting = [nft.daddr(cidr) + nft.ACCEPT for cidr in (*own_ranges, *service_ranges, _MULTICAST_AND_BROADCAST)]
+    prerouting += [tcp + to_relay, nft.protocol("udp") + to_relay]
     with nft.Nftables() as netlink:
         netlink.replace_table(
             {
@@ -411,19 +409,24 @@ def _redirect_by_nftables(own_ports: list[int] | None, pod_range: str = "") -> N
 
 
 def share_loopback(spec: Spec) -> None:
-    """Let the control plane reach the machine's 127.0.0.1 (a webhook under development), except on its own ports."""
+    """Exempt the cluster's own address ranges from the relay, and let the control plane reach the machine's 127.0.0.1
+    (a webhook under development), except on its own ports.
+    """
     ports = sorted({*spec.ports.values(), EGRESS_PORT})
     if spec.has_kubeadm_layout:  # the API server is on a node, and its port is published on the machine
         ports.remove(spec.port("apiserver-0"))
-    pod_range = spec.settings.get("pod-subnet", "")
     if not spec.iptables:
         with network.configuring():
-            _redirect_by_nftables(ports, pod_range)
+            _redirect_by_nftables(ports, spec.networks, [spec.service_cidr])
         return
-    pod_rules = f":{_PODS_CHAIN} - [0:0]\n-A {_PODS_CHAIN} -d {pod_range} -j ACCEPT\n" if pod_range else ""
-    exempt_rules = "\n".join(f"-A {_LOOPBACK_CHAIN} -p tcp --dport {port} -j RETURN" for port in ports)
-    redirect_rule = f"-A {_LOOPBACK_CHAIN} -p tcp -j REDIRECT --to-ports {EGRESS_PORT}"
-    network.run(
-        ["iptables-restore", "--noflush"],
-        f"*nat\n:{_LOOPBACK_CHAIN} - [0:0]\n{pod_rules}{exempt_rules}\n{redirect_rule}\nCOMMIT\n",
-    )
+    rules = [
+        "*nat",
+        f":{_LOOPBACK_CHAIN} - [0:0]",
+        f":{_PODS_CHAIN} - [0:0]",
+        *(f"-A {_PODS_CHAIN} -d {cidr} -j ACCEPT" for cidr in spec.networks),
+        f"-A {_PODS_CHAIN} -i {spec.bridge} -d {spec.service_cidr} -j ACCEPT",
+        *(f"-A {_LOOPBACK_CHAIN} -p tcp --dport {port} -j RETURN" for port in ports),
+        f"-A {_LOOPBACK_CHAIN} -p tcp -j REDIRECT --to-ports {EGRESS_PORT}",
+        "COMMIT\n",
+    ]
+    network.run(["iptables-restore", "--noflush"], "\n".join(rules))

@@ -137,8 +137,10 @@ def test_compose_node_rejects_unassigned_addresses() -> None:
 @pytest.mark.parametrize("iptables", [True, False])
 def test_rootless_cluster_does_not_relay_to_unassigned_addresses(iptables: bool) -> None:
     with cluster(iptables=iptables) as node, socket.create_server(("0.0.0.0", rootless.EGRESS_PORT)):
-        rootless._redirect_by_iptables() if iptables else rootless._redirect_by_nftables(None)
+        rootless._redirect_by_iptables() if iptables else rootless._redirect_by_nftables()
+        rootless.share_loopback(Spec(f"edge{os.getpid()}", iptables=iptables))
         assert reaches(node, "203.0.113.1"), "only the relay answers for this address"
+        assert reaches(node, "10.80.0.1"), "the ranges of other clusters are outside too"
         assert [address for address in (SERVICE, POD) if reaches(node, address)] == []
 
 

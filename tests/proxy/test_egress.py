@@ -1,0 +1,191 @@
+"""Outbound UDP of a rootless cluster. Machine, cluster and node are network namespaces of the test's own.
+
+node 10.64.0.11 ── host 10.64.0.1 ── the relay ── machine, which has the "outside" addresses on its loopback
+"""
+
+import asyncio
+import contextlib
+import os
+import socket
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import uvloop
+
+from minik8s.cluster.host.networking import network, rootless
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
+from minik8s.proxy.published import _udp, egress
+from minik8s.proxy.published.network import Network
+from tests.waiting import eventually
+
+pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore")]
+
+MACHINE, HOST, NODE = (f"egress{os.getpid()}-{name}" for name in ("machine", "host", "node"))
+FIRST, SECOND, UNROUTED = "192.0.2.1", "192.0.2.2", "198.51.100.1"
+MAX_MAPPINGS = 8
+
+
+def ip(namespace, *lines):
+    subprocess.run(["ip", "-n", namespace, "-batch", "-"], input="\n".join(lines), text=True, check=True)
+
+
+def path(namespace):
+    return network.NETNS / namespace
+
+
+@contextlib.contextmanager
+def relaying():
+    with ThreadPoolExecutor(1) as cluster, ThreadPoolExecutor(1, "", netns.enter, (str(path(MACHINE)),)) as machine:
+        cluster.submit(netns.enter, str(path(HOST))).result()
+        loop = uvloop.new_event_loop()
+        machine.submit(loop.run_forever)
+
+        def run(work):
+            return asyncio.run_coroutine_threadsafe(work, loop).result(60)
+
+        try:
+            relays = run(egress.start_egress(Network(cluster), rootless.EGRESS_PORT))
+            yield
+            for relay in relays:
+                run(relay.stop())
+        finally:
+            loop.call_soon_threadsafe(loop.stop)
+            machine.submit(loop.close).result()
+
+
+@pytest.fixture(params=["iptables", "nftables"])
+def udp(request, monkeypatch):
+    """Start the relay, and yield a function that binds a UDP socket in a namespace."""
+    monkeypatch.setattr(_udp, "_MAX_MAPPINGS", MAX_MAPPINGS)
+    monkeypatch.setattr(rootless, "HOST_PATH", str(path(HOST)))
+    monkeypatch.setattr(network, "has_iptables", lambda: request.param == "iptables")
+    with contextlib.ExitStack() as stack:
+        for name in (MACHINE, NODE):
+            netns.create(path(name))
+            stack.callback(netns.delete, path(name))
+        with netns.entered(str(path(MACHINE))):
+            rootless._create_host_network()
+            stack.callback(netns.delete, path(HOST))
+            rootless.share_loopback(Spec("egress", iptables=network.has_iptables()))
+        ip(MACHINE, "link set lo up", f"addr add {FIRST} dev lo", f"addr add {SECOND} dev lo")
+        ip(HOST, f"link add n1 type veth peer name eth0 netns {NODE}", "addr add 10.64.0.1/24 dev n1", "link set n1 up")
+        ip(NODE, "addr add 10.64.0.11/24 dev eth0", "link set eth0 up", "route add default via 10.64.0.1")
+        stack.enter_context(relaying())
+
+        def bind(namespace, address="", port=0):
+            with netns.entered(str(path(namespace))):
+                sock = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+            sock.bind((address, port))
+            sock.settimeout(60)
+            return sock
+
+        yield bind
+
+
+def exchange(client, server, data=b"request", destination=None):
+    """Send a datagram and its reply, and return the client's address as the server saw it."""
+    destination = destination or server.getsockname()
+    client.sendto(data, destination)
+    received, sender = server.recvfrom(1 << 16)
+    assert received == data
+    server.sendto(data[::-1], sender)
+    assert client.recvfrom(1 << 16) == (data[::-1], destination)
+    return sender
+
+
+def test_one_socket_reaches_several_servers_from_one_port(udp):
+    client = udp(NODE)
+    servers = [udp(MACHINE, FIRST, 123), udp(MACHINE, SECOND, 123), udp(MACHINE, SECOND, 443)]
+    messages = (b"", b"odd", os.urandom(60000))
+    ports = {exchange(client, server, data)[1] for data in messages for server in servers}
+    assert len(ports) == 1
+
+
+def test_a_query_goes_to_the_nameserver_that_it_names(udp):
+    udp(MACHINE, FIRST, 53)  # silent
+    second = udp(MACHINE, SECOND, 53)
+    for namespace in (NODE, HOST):
+        client = udp(namespace)
+        client.sendto(b"query", (FIRST, 53))
+        exchange(client, second)
+
+
+@pytest.mark.parametrize("namespace", [NODE, HOST], ids=["node", "host"])
+def test_a_closed_port_is_refused_at_once(udp, namespace):
+    client = udp(namespace)
+    client.connect((FIRST, 53))
+    for _ in range(2):
+        client.send(b"query")
+        with pytest.raises(ConnectionRefusedError):
+            client.recv(100)
+    exchange(client, udp(MACHINE, FIRST, 53))
+
+
+def test_an_unreachable_destination_does_not_disturb_the_others(udp):
+    client = udp(NODE)
+    server = udp(MACHINE, SECOND, 123)
+    for _ in range(20):
+        client.sendto(b"lost", (FIRST, 123))
+        client.sendto(b"lost", (UNROUTED, 123))
+        exchange(client, server)
+    client.setsockopt(socket.SOL_IP, _udp._IP_RECVERR, 1)
+    client.sendto(b"lost", (UNROUTED, 123))
+    with pytest.raises(OSError, match="Network is unreachable"):
+        client.recv(100)
+
+
+def test_any_number_of_queries_is_answered_and_displaces_no_other_flow(udp):
+    caller = udp(NODE)
+    peer = udp(MACHINE, FIRST, 5060)
+    nameserver = udp(MACHINE, FIRST, 53)
+    address = exchange(caller, peer)
+    for _ in range(MAX_MAPPINGS * 5):
+        exchange(udp(NODE), nameserver)
+    peer.sendto(b"ring", address)
+    assert caller.recv(100) == b"ring"
+
+
+def test_a_new_flow_displaces_the_least_recently_used(udp):
+    busy = udp(NODE)
+    server = udp(MACHINE, FIRST, 123)
+    address = exchange(busy, server)
+    for _ in range(MAX_MAPPINGS * 3):
+        exchange(udp(NODE), server)
+        assert exchange(busy, server) == address
+
+
+def test_only_a_destination_can_reply(udp):
+    client = udp(NODE)
+    server = udp(MACHINE, FIRST, 123)
+    address = exchange(client, server)
+    udp(MACHINE, SECOND, 123).sendto(b"stranger", address)
+    exchange(client, server)
+
+
+def test_only_the_control_plane_reaches_the_machines_loopback(udp):
+    exchange(udp(HOST), udp(MACHINE, "127.0.0.53", 53))
+    udp(MACHINE, "127.0.0.1", 8125)
+    client = udp(NODE)
+    client.connect((ROOTLESS_HOST_ADDRESS, 8125))
+    client.send(b"private")
+    with pytest.raises(ConnectionRefusedError):
+        client.recv(100)
+    sender, _ = exchange(udp(NODE), udp(MACHINE, "", 8126), destination=(ROOTLESS_HOST_ADDRESS, 8126))
+    assert sender == FIRST
+
+
+def test_an_idle_flow_gives_its_port_back(udp, monkeypatch):
+    monkeypatch.setattr(_udp, "_IDLE_SECONDS", 0.05)
+    server = udp(MACHINE, FIRST, 123)
+    udp(NODE).sendto(b"request", server.getsockname())
+    _, (_, port) = server.recvfrom(100)
+
+    def is_free():
+        with contextlib.suppress(OSError):
+            return udp(MACHINE, "", port)
+        return None
+
+    eventually(is_free)
