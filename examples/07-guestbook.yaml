@@ -16,11 +16,19 @@ spec:
   selector: {app: redis, role: leader}
   ports: [{port: 6379}]
 ---
+# A StatefulSet's pods get their names from a headless Service.
+apiVersion: v1
+kind: Service
+metadata: {name: redis-leader-pods}
+spec:
+  clusterIP: None
+  selector: {app: redis, role: leader}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: redis-leader}
 spec:
-  serviceName: redis-leader
+  serviceName: redis-leader-pods
   selector:
     matchLabels: {app: redis, role: leader}
   template:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd import _advice
 from minik8s.cli.local import componentstates
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.util.errors import CliError, Failures, UsageError
@@ -58,6 +59,7 @@ async def why(session: Session, options: WhyOptions) -> int:
         return await _diagnose_objects(session, options, stopped)
     else:
         result = await _survey(session, "" if options.all_namespaces else session.namespace, stopped)
+    result = _advice.aimed(result, session)
     print(pretty_json(result.to_json(), sort=False) if options.output else result.text())
     return _exit_code(options, [result])
 
@@ -116,7 +118,7 @@ async def _diagnose_objects(session: Session, options: WhyOptions, stopped: comp
     is_type = len(options.words) == 1 and "/" not in options.words[0]
     results = []
     for number, item in enumerate(selected):
-        results.append(await diagnose(session.client, _with_type(item), stopped=stopped))
+        results.append(_advice.aimed(await diagnose(session.client, _with_type(item), stopped=stopped), session))
         if not options.output:
             print(("\n" if number else "") + results[-1].text(), flush=True)
     if options.output:

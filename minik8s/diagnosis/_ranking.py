@@ -224,6 +224,8 @@ class Ranking:
             vertices = [each.vertex for each in self._same[_identity(root)]]
             omitted = {*finding.path, *(ref for each in ended if root.follows(each) for ref in self._path(each))}
             tops = [ref for ref, below in reach.items() if ref not in omitted and any(v in below for v in vertices)]
+            if self._subject and self._subject.kind == "Pod":  # an echo is not listed, but its Service suffers
+                tops += [each.vertex.ref for each in effects if each.rule.is_echo and each.vertex.ref not in omitted]
             findings.append(replace(finding, affects=tuple(dict.fromkeys((*finding.affects, *tops)))))
             listed = {_identity(each): each for each in effects if each is not refined and not each.rule.is_echo}
             for symptom in map(self._placed, sorted(listed.values(), key=self._distance)):

@@ -5,6 +5,7 @@ empty. An object is shown as ``kind/name``, and a list as its first few items. :
 """
 
 import difflib
+import shlex
 import string
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -77,6 +78,7 @@ _FORMATS: dict[str, Callable[[Any], object]] = {
     "or": lambda items: " or ".join(map(_text, list(items)[:SHOWN])),
     "sentences": lambda items: " ".join(dict.fromkeys(items)),
     "labels": labels,
+    "shell": lambda value: shlex.quote(str(value)),
     "quoted": lambda text: f'"{text[:80]}"',
 }
 

@@ -314,7 +314,7 @@ CASES = {
     "privilege": (
         crashed, "bind() to 0.0.0.0:80 failed (13: Permission denied)", "/data: Permission denied", "below 1024"),
     "file_permission": (
-        partial(crashed, **mounting(emptyDir={})), "/app/db: Permission denied", "Permission denied", "fsGroup"),
+        partial(crashed, **mounting(csi={})), "/app/db: Permission denied", "Permission denied", "fsGroup"),
     "no_token": (
         lambda path: crashed(f"{path}/token: no such file"), "/var/run/secrets/kubernetes.io/serviceaccount", "/etc",
         "automount"),

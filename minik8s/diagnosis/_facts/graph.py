@@ -129,7 +129,10 @@ class Vertex:
         return [Edge(vertex_of(self.facts, obj), relation) for obj in present[:FAN_OUT]]
 
     def to_pods(self, pods: Iterable[Object], relation: Relation = Relation.DEPENDS) -> list[Edge]:
-        """Return an edge to one pod of each group that is in the same state: the newest, or if ready the oldest."""
+        """Return an edge to one pod of each group that is in the same state: the newest, or if ready the oldest.
+
+        The pod that was asked about stands for its group, so that its faults explain the symptoms in front of it.
+        """
         groups: dict[object, list[Object]] = {}
         for pod in sorted(pods, key=lambda each: (each["metadata"].get("creationTimestamp", ""), meta.name(each))):
             node = pod["spec"].get("nodeName")
@@ -140,6 +143,7 @@ class Vertex:
         edges = []
         for group in list(groups.values())[:FAN_OUT]:
             chosen = group[0] if meta.condition_is_true(group[0], "Ready") else group[-1]
+            chosen = next((pod for pod in group if Ref.from_object(pod) == self.facts.subject), chosen)
             edges.append(Edge(vertex_of(self.facts, chosen), relation, len(group) - 1))
         return edges
 

@@ -36,8 +36,8 @@ def _describe_rule(rule: Object, resource: str, group: str) -> str:
 @advises("{is_misplaced:if}Set the subject's namespace to {it.namespace}: {binding:edit}")
 @advises("{binding:if}Make the binding's subject and the pod's serviceAccountName agree: {binding:edit}")
 @advises(
-    "If the program is meant to do that, allow just that: mk8s create {scope} NAME --verb={verb} --resource={grouped} "
-    "&& mk8s create {scope}binding NAME --{scope}=NAME --serviceaccount={it.namespace}:{it.account.name}{flag}"
+    "If the program is meant to do that, allow just that: mk8s create {scope} {name} --verb={verb} --resource={grouped}"
+    " && mk8s create {scope}binding {name} --{scope}={name} --serviceaccount={it.namespace}:{it.account.name}{flag}"
 )
 def forbidden(it: Refusal) -> Seen:
     """The log quotes a refusal by the API server, which would happen again. Bindings that come close are named."""
@@ -47,6 +47,7 @@ def forbidden(it: Refusal) -> Seen:
     resource = "/".join(filter(None, (request["resource"], request["subresource"])))
     bindings = access.bindings_for(it.facts, it.account)
     values: dict[str, Any] = {"verb": request["verb"], "group": request["group"], "resource": resource, "grants": []}
+    values["name"] = "-".join((it.account.name, request["verb"], *resource.split("/")))
     for binding in bindings:
         accounts = [ref for _, ref in access.accounts_of(binding)]
         rules = (it.facts.get(access.role_of(binding)) or {}).get("rules") or []

@@ -9,7 +9,18 @@ from minik8s.diagnosis._facts.gateways import Gateway, HTTPRoute
 from minik8s.diagnosis._facts.graph import Component, Vertex
 from minik8s.diagnosis._facts.workloads import Autoscaler
 from minik8s.diagnosis._rules.evidence import Seen, firm_if, seen
-from minik8s.diagnosis._rules.table import CONTROLLERS, advises, cause, note, says, shows, shows_near_miss, symptom
+from minik8s.diagnosis._rules.table import (
+    CONTROLLERS,
+    KUBELET_LOG,
+    advises,
+    cause,
+    kubelet_log,
+    note,
+    says,
+    shows,
+    shows_near_miss,
+    symptom,
+)
 from minik8s.diagnosis._wording import count
 from minik8s.diagnosis.reader import event_time, last_event
 
@@ -204,15 +215,15 @@ def terminating(it: Deleted) -> Seen:
 @says("{ready[message]}", "no kubelet has reported for this node")
 @shows("since {ready[lastTransitionTime]}")
 @shows("{is_silent:if}its pods may still run; they are evicted when their toleration ends, by default after 5 minutes")
-@advises("{is_silent:if}See whether it runs (mk8s status), and read its last warning: mk8s logs kubelet-{it.name}")
-@advises("Read the kubelet's log: mk8s logs kubelet-{it.name}")
+@advises("{is_silent:if}See whether it runs (mk8s status), and read its last warning{kubelet_log}")
+@advises(KUBELET_LOG)
 def node_not_ready(it: Node) -> Seen:
     """A node is not Ready, or has stopped reporting."""
     ready = meta.get_condition(it.obj, "Ready") or {}
     if ready.get("status") != "True":
         is_silent = ready.get("status") != "False"
         reason = ready.get("reason", "NodeStatusUnknown" if is_silent else "KubeletNotReady")
-        yield seen(reason=reason, ready=ready, is_silent=is_silent)
+        yield seen(reason=reason, ready=ready, is_silent=is_silent, kubelet_log=kubelet_log(it))
 
 
 @cause("{condition[type]}")
@@ -295,7 +306,7 @@ def component_stopped(it: Component) -> Seen:
 @cause("NotReady")
 @says("it runs, but is not ready: {it.known.report}")
 @shows("until it is, {effect}")
-@advises("{is_cut_off:if}Check server and CA in its kubeconfig (mk8s up rewrites it): {obj:logs}")
+@advises("{is_cut_off:if}If the API server answers others, check server and CA in its kubeconfig: {obj:logs}")
 @advises("Read its log: {obj:logs}")
 def component_not_ready(it: Component) -> Seen:
     """A component runs, but fails its readiness check, for example because it cannot reach the API server."""
@@ -359,7 +370,7 @@ def not_propagated(it: Federated) -> Seen:
 
 @symptom("Unhealthy")
 @says("its copy in cluster {member} is not healthy", "not all its copies are available")
-@advises("Ask in that cluster: mk8s why {obj:args}")
+@advises("Ask about {obj} again, with the kubeconfig of that cluster.")
 def copy_unhealthy(it: Federated) -> Seen:
     """A copy that cannot be read is reported as unhealthy."""
     if not it.is_readable and it.is_behind:

@@ -7,26 +7,31 @@ from minik8s.apimachinery import meta, quantity
 from minik8s.diagnosis._facts import access, logs, network, podspec
 from minik8s.diagnosis._facts.containers import Container, State
 from minik8s.diagnosis._facts.pods import Pod, Stage
+from minik8s.diagnosis._rules import images
 from minik8s.diagnosis._rules.evidence import FIRM, HINT, SUSPECT, Seen, firm_if, seen
-from minik8s.diagnosis._rules.table import advises, cause, note, refinement, says, shows, shows_near_miss, symptom
+from minik8s.diagnosis._rules.table import (
+    KUBELET_LOG,
+    UNKNOWN,
+    advises,
+    cause,
+    kubelet_log,
+    note,
+    refinement,
+    says,
+    shows,
+    shows_near_miss,
+    symptom,
+)
 from minik8s.diagnosis.model import Ref
 
-_COMMAND = "Check the container's command, workingDir and volume mounts against what the image contains."
-_PULL = (
-    "Check the image's name and tag. A private registry needs imagePullSecrets; "
-    "an image built on this machine needs: mk8s image load IMAGE (on a control plane, which copies it to all nodes)"
-)
 #: A pattern in the kubelet's reason and message -> advice.
 _BLOCKED = {
     "are damaged": "Load, build or pull the image again: mk8s image --help",
-    "no match for platform|no matching manifest": "Build or choose an image for the node's CPU architecture.",
-    "toomanyrequests|rate limit": "The registry limits pulls: log in with imagePullSecrets, or use a mirror.",
-    "x509|certificate verify|response to HTTPS": "Make the nodes trust the registry, or run: mk8s image load IMAGE",
-    "ImagePull": _PULL,
-    "ErrImageNeverPull": "Load the image with mk8s image load IMAGE, or change imagePullPolicy from Never.",
     "InvalidImageName": "Correct the image's name: [REGISTRY/]REPOSITORY[:TAG], with the repository in lower case.",
     "ConfigError": "Create what the message names, or correct the container's env or securityContext.",
-    "ContainerError|StartError": _COMMAND,
+    r"(?is)(ContainerError|StartError).*(\bexec\b|executable|chdir|working directory|no command|not a directory)": (
+        "Check the container's command, workingDir and volume mounts against what the image contains."
+    ),
     "PostStartHookError": "Fix the container's postStart hook.",
 }
 _EXIT_CODES = {126: "the command is not executable", 127: "the command was not found"}
@@ -44,8 +49,7 @@ _advises_slow_server = advises("{server:if}See why {server.ref}, which it calls,
 @cause("{reason}", proximate=True)
 @says("{message}")
 @shows("container {it.name}, image {it.spec[image]}", "{pull}")
-@advises("{is_always:if}imagePullPolicy is Always, the default for :latest, so a loaded image is ignored. {remedy}")
-@advises("{remedy}", "Act on the kubelet's message.")
+@advises("{remedy}", UNKNOWN + KUBELET_LOG)
 def cannot_start(it: Container) -> Seen:
     """The kubelet cannot pull, configure or start the container."""
     is_start_error = it.state is State.CRASHING and it.ended.get("reason") == "StartError"
@@ -53,14 +57,19 @@ def cannot_start(it: Container) -> Seen:
         state = it.ended if is_start_error else it.waiting
         reason = state["reason"]
         message = state.get("message", "")
-        pull = (
-            it.event_message("^Failed to pull")
-            if reason == "ImagePullBackOff" and "ErrImagePull" not in message
-            else ""
-        )
+        pull = _last_pull_error(it)
         remedy = next((text for part, text in _BLOCKED.items() if re.search(part, f"{reason} {message} {pull}")), "")
-        is_always = "ImagePull" in reason and it.spec.get("imagePullPolicy") == "Always"
-        yield seen(reason=reason, message=message, pull=pull, remedy=remedy, is_always=is_always)
+        if reason == "ErrImageNeverPull":
+            remedy = f"The node lacks the image. Change imagePullPolicy from Never, or {images.how_to_provide(it)}"
+        elif "ImagePull" in reason and not remedy:
+            remedy = images.pull_remedy(it, f"{message} {pull}".replace(f'"{it.spec.get("image")}"', ""))
+        yield seen(reason=reason, message=message, pull=pull, remedy=remedy, kubelet_log=kubelet_log(it))
+
+
+def _last_pull_error(it: Container) -> str:
+    """Return the event with the error that a back-off's own message lacks, or an empty string."""
+    is_bare = it.waiting.get("reason") == "ImagePullBackOff" and "ErrImagePull" not in it.waiting.get("message", "")
+    return it.event_message("^Failed to pull") if is_bare else ""
 
 
 @symptom("{reason}")
@@ -188,10 +197,11 @@ def memory_unit(it: Container | Pod) -> Seen:
 
 
 @refinement("ChangedByAdmission")
-@says("admission changed the pod, so that it differs from its template: {changes}")
+@says("{mutators:if}admission changed the pod, so that it differs from its template: {changes}")
+@says("the pod differs from its template: {changes}")
 @shows("what may change this namespace's pods: {mutators}")
 @advises("Correct what changes it, or exempt this workload; the template is not at fault: {mutators[0]:edit}")
-@advises("Find the admission webhook or policy that changes it; the template is not at fault.")
+@advises("No admission webhook or policy was found, so what changed it is unknown. It may have been edited by hand.")
 def changed_by_admission(it: Container) -> Seen:
     """A failing container differs from its template: in its memory limit if it was killed for memory."""
     if it.state is State.FINE and not it.lines:
@@ -208,7 +218,8 @@ def changed_by_admission(it: Container) -> Seen:
 @says("{is_default:if}the kernel killed it: it went over its memory limit of {limit}, the default of the LimitRange")
 @says("the kernel killed it: it went over its memory limit of {limit}")
 @says("the kernel killed it: its pod or node ran out of memory")
-@advises("Raise resources.limits.memory, or make the program use less.")
+@advises("{limit:if}Raise resources.limits.memory, or make the program use less.")
+@advises("Raise resources.limits.memory of the whole pod, if it has one. Otherwise free memory on the node.")
 def out_of_memory(it: Container) -> Seen:
     """The kernel has killed the container for lack of memory."""
     if it.has_exited and it.is_oom_killed:
@@ -265,6 +276,8 @@ def hook_fails(it: Container) -> Seen:
 @advises("Correct the name, or make one: mk8s create secret docker-registry NAME{obj:flag} --docker-server=HOST ...")
 def pull_secret(it: Container) -> Seen:
     """A pull secret is missing or of the wrong type."""
+    if images.never_asked_registry(f"{it.waiting.get('message')} {_last_pull_error(it)}"):
+        return
     weight = firm_if("ImagePull" in it.waiting.get("reason", ""), HINT)
     if weight is not FIRM and (it.lines or it.probe or it.ended):
         return  # it has been pulled, and something else is wrong
@@ -347,7 +360,7 @@ def probe_host(it: Container) -> Seen:
     "{it:log}"
 )
 @advises("{is_guarded:if}The kubelet sends no credentials: probe a path that needs none, or send them in httpHeaders.")
-@advises("If the program checks the Host header, set it in httpHeaders; if it speaks TLS, set scheme: HTTPS.")
+@advises("It does not say why. If it checks the Host header, set that in httpHeaders; for TLS, set scheme: HTTPS.")
 def probe_path(it: Container) -> Seen:
     """The program refuses the probe's request, and logs no error of its own."""
     if it.probe and 400 <= it.probe.code < 500 and not it.errors:

@@ -9,10 +9,12 @@ from minik8s.diagnosis._facts import logs, podspec
 from minik8s.diagnosis._facts.containers import Container
 from minik8s.diagnosis._rules.evidence import HINT, Seen, seen
 from minik8s.diagnosis._rules.programs import TOKEN_DIRECTORY, spec_weight
-from minik8s.diagnosis._rules.table import advises, refinement, says, shows
+from minik8s.diagnosis._rules.table import UNKNOWN, advises, refinement, says, shows
 from minik8s.diagnosis.model import Ref
 
 _EXEC = re.compile(r"\bexec[: ]")
+#: dash names a file in this form only when it runs it.
+_RUN_BY_SH = re.compile(r"^\S+: \d+: /\S+: Permission denied")
 _FILE_VOLUMES = ("configMap", "secret", "projected", "downwardAPI")
 _NOT_FOUND = r"no such file|(sh|line \d+): .*: not found|(command|file) not found|ENOENT|nonexistent"
 _NOT_FOUND += r"|/\S+ (does not exist|not found|is missing)"
@@ -31,13 +33,13 @@ def _user(it: Container) -> str:
 
 @refinement()
 @says("{is_covering:if}volume {mount[name]} covers {mount[mountPath]}, where the runtime must mount {path}")
-@says(
-    "{path} is in the {kind} volume {mount[name]}, which is always read-only",
-    "volume {mount[name]} is mounted read-only",
-)
+@says("{path} is in the {kind} volume {mount[name]}, which is always read-only")
+@says("{is_unasked:if}volume {mount[name]} is read-only, although the pod does not ask for that")
+@says("volume {mount[name]} is mounted read-only")
 @says("readOnlyRootFilesystem is set, and the program writes to {path}")
 @advises("{is_covering:if}Mount it at a directory of its own, or single files with subPath.")
 @advises("{kind:if}Write elsewhere, or copy the files into an emptyDir volume with an init container.")
+@advises("{is_unasked:if}" + UNKNOWN + "Check the volume's source, and how its disk is mounted on the node.")
 @advises("{mount:if}If the program is meant to write there, remove readOnly.", "Mount an emptyDir volume for {path}.")
 def read_only(it: Container) -> Seen:
     """The program writes to a read-only volume or root file system."""
@@ -47,7 +49,10 @@ def read_only(it: Container) -> Seen:
         is_covering = bool(re.search("mount ?point", line))
         path = logs.last_path(line) or "a file of the image"
         kind = _file_volume(it, mount)
-        yield seen(field="volumeMounts", mount=mount, path=path, kind=kind, is_covering=is_covering, log=[line])
+        sources = [source for source in it.volume(mount).values() if isinstance(source, dict)]
+        is_unasked = bool(mount) and not any(each.get("readOnly") for each in (mount, *sources))
+        values = {"kind": kind, "is_covering": is_covering, "is_unasked": is_unasked}
+        yield seen(field="volumeMounts", mount=mount, path=path, log=[line], **values)
 
 
 @refinement()
@@ -62,7 +67,7 @@ def sub_path(it: Container) -> Seen:
         files = list(it.files(mount)) if wanted else []
         if files and not any(f"{name}/".startswith(f"{wanted}/") for name in files):
             yield seen(spec_weight(it), field="volumeMounts", mount=mount, files=files)
-        elif not wanted and mount["mountPath"] in line:
+        elif not wanted and _file_volume(it, mount) and mount["mountPath"] in line:
             yield seen(field="volumeMounts", mount=mount, log=[line])
 
 
@@ -74,9 +79,9 @@ def sub_path(it: Container) -> Seen:
 def privilege(it: Container) -> Seen:
     """The program binds a low port, or makes a call that needs a capability."""
     line = it.line(_DENIED)
-    is_bind = bool(
-        re.search(r"(?i)\b(bind|listen)", line) or (line and not logs.last_path(line) and it.line(r"\.bind\("))
-    )
+    names_socket_file = re.search(r"(?i)unix|\.sock", line)
+    has_bind_above = line and not logs.last_path(line) and it.line(r"\.bind\(")
+    is_bind = bool(re.search(r"(?i)\b(bind|listen)", line) or has_bind_above) and not names_socket_file
     if is_bind or "not permitted" in line.lower():
         dropped = ((it.spec.get("securityContext") or {}).get("capabilities") or {}).get("drop")
         field = "ports" if is_bind else "securityContext.capabilities"
@@ -84,33 +89,43 @@ def privilege(it: Container) -> Seen:
 
 
 @refinement()
-@says("{is_run:if}{path} comes from volume {mount[name]}, whose files have the mode {mode}, so it is not executable")
-@says("{path} comes from volume {mount[name]}, whose files have the mode {mode}, so {user} may not read it")
-@says("{is_run:if}{path} is not an executable file", "{user} has no access to {path} in volume {mount[name]}")
-@says("{user} has no access to {path}")
-@advises("{is_run:if}{mode:if}Set the volume's defaultMode to 0755.")
+@says("{lacks_bit:if}{path} comes from volume {mount[name]}, whose files have the mode {mode}, so it is not executable")
+@says("{is_run:if}{path} in volume {mount[name]} may not be run", "{is_run:if}{path} is not an executable file")
+@says("{may_lack_group:if}{path} comes from volume {mount[name]}, whose mode is {mode}, so {user} may not read it")
+@says("{user} has no access to {path} in volume {mount[name]}", "{user} has no access to {path}")
+@advises("{lacks_bit:if}Set the volume's defaultMode to 0755.")
+@advises(
+    "{is_run:if}{mount:if}" + UNKNOWN + "Check the file's mode (chmod +x), and whether the node's disk is mounted "
+    "noexec: mk8s doctor"
+)
 @advises("{is_run:if}Make the file executable in the image (chmod +x), or run it through its interpreter.")
 @advises(
     "{is_host:if}Change the directory's owner on the node or in an init container; fsGroup skips hostPath volumes."
 )
-@advises("{mount:if}Set the pod's securityContext.fsGroup, so that the volume is given to that group.")
+@advises("{may_lack_group:if}Set the pod's securityContext.fsGroup, so that the volume is given to that group.")
+@advises("{mount:if}" + UNKNOWN + "The volume itself is open to this user, so check the file's own owner and mode.")
 @advises("Give it to this user in the image, or mount an emptyDir volume there.")
 def file_permission(it: Container) -> Seen:
     """The container's user may not read, write or run a file."""
     line = it.line(_DENIED)
     if path := logs.last_path(line):
         mount = it.mount_of(path)
+        volume = it.volume(mount)
         kind = _file_volume(it, mount)
-        mode = it.volume(mount)[kind].get("defaultMode", 0o644) if kind else 0
-        is_run = bool(_EXEC.search(line) or it.command[:1] == [path] or mode & 0o004)
+        mode = volume[kind].get("defaultMode", 0o644) if kind else 0
+        is_run = bool(_EXEC.search(line) or _RUN_BY_SH.search(line) or it.command[:1] == [path] or mode & 0o004)
+        # Anybody may write to an emptyDir.
+        is_open = "emptyDir" in volume or it.security("fsGroup") is not None or it.security("runAsUser") == 0
         yield seen(
             field="command" if is_run else "securityContext",
             log=[line],
             path=path,
             mount=mount,
             is_run=is_run,
+            lacks_bit=bool(is_run and kind and not mode & 0o111),
+            may_lack_group=bool(mount) and not is_open,
             mode=f"{mode:04o}" if kind else "",
-            is_host="hostPath" in it.volume(mount),
+            is_host="hostPath" in volume,
             user=_user(it),
         )
 
@@ -205,15 +220,30 @@ def missing_file(it: Container) -> Seen:
 
 
 @refinement()
+@says("{is_inotify:if}the node has no inotify watch left, which the kernel reports as a lack of space")
+@says("{is_bus_error:if}it got a bus error, one cause of which is a full /dev/shm: that holds only 64 MiB by default")
 @says("{is_shared:if}/dev/shm holds only 64 MiB by default", "volume {mount[name]} is full")
 @says("the file system that it writes to is full")
+@advises("{is_inotify:if}Raise the sysctl fs.inotify.max_user_watches on the node's machine, or watch fewer files.")
+@advises("{is_bus_error:if}If the program uses shared memory, mount an emptyDir with medium: Memory at /dev/shm.")
 @advises("{is_shared:if}Mount an emptyDir with medium: Memory at /dev/shm.")
-@advises("Raise the volume's size or sizeLimit, or make the program write less.")
+@advises("{is_in_memory:if}Raise the volume's sizeLimit or the memory limit, or make the program write less.")
+@advises("{is_claim:if}Raise the claim's size or, if its volume is a directory of the node, free that disk.")
+@advises("Free space on the node's disk, or make the program write less.")
 def no_space(it: Container) -> Seen:
-    """A volume or /dev/shm is full."""
+    """A volume, /dev/shm or the node's disk is full."""
     if line := it.line("no space left on device|ENOSPC|bus error|disk quota exceeded"):
         mount = it.mount_of(logs.last_path(line))
-        yield seen(is_shared=not mount and bool(re.search("(?i)/dev/shm|bus error", line)), mount=mount, log=[line])
+        volume = it.volume(mount)
+        yield seen(
+            is_inotify=bool(re.search("(?i)inotify|file watchers", line)),
+            is_bus_error="bus error" in line.lower(),
+            is_shared=not mount and "/dev/shm" in line,
+            is_in_memory=(volume.get("emptyDir") or {}).get("medium") == "Memory",
+            is_claim="persistentVolumeClaim" in volume or "ephemeral" in volume,
+            mount=mount,
+            log=[line],
+        )
 
 
 def _written_host_paths(pod: Object, containers: list[Object]) -> set[str]:

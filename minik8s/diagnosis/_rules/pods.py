@@ -10,7 +10,18 @@ from minik8s.diagnosis._facts.pods import Pod, Stage
 from minik8s.diagnosis._facts.storage import Claim
 from minik8s.diagnosis._facts.workloads import CronJob, serving_predecessor
 from minik8s.diagnosis._rules.evidence import Seen, firm_if, seen
-from minik8s.diagnosis._rules.table import advises, cause, refinement, says, shows, shows_near_miss, symptom
+from minik8s.diagnosis._rules.table import (
+    KUBELET_LOG,
+    UNKNOWN,
+    advises,
+    cause,
+    kubelet_log,
+    refinement,
+    says,
+    shows,
+    shows_near_miss,
+    symptom,
+)
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import event_time
 
@@ -35,10 +46,13 @@ _DECISIVE = "|".join(list(_REMEDIES)[:2])
 #: A pattern in the reason and message of an event, or of a failed pod -> advice.
 _SETUP = {
     "hostPath type check": "Create the path on the pod's node, or correct the hostPath's path or type.",
-    "FailedMount": "Create or correct what the volume refers to. The kubelet retries by itself.",
+    "FailedMount.*(not found|non-existent|does not exist)": (
+        "Create or correct what the volume refers to. The kubelet retries by itself."
+    ),
+    "(?i)no space left|low on resource: (ephemeral-storage|inodes)": "Free disk space on the pod's node.",
     "FailedAttachVolume": "Check that the volume's CSI driver runs, and that no other node still uses the volume.",
     "FailedPrepareDynamicResources": "Check that the device's driver runs on the pod's node.",
-    "(?i)ephemeral|emptydir": "Make the program write less, or raise the ephemeral-storage limit or the sizeLimit.",
+    "(?i)Evicted.*(ephemeral|emptydir)": "Write less, or raise the ephemeral-storage limit or the sizeLimit.",
     "Evicted": "Set requests and limits that cover what the pod uses, or free the resource on its node.",
     "DeadlineExceeded": "Raise activeDeadlineSeconds, or make the work faster.",
 }
@@ -134,12 +148,12 @@ def not_scheduled(it: Pod) -> Seen:
 
 @cause("{reason}", proximate=True)
 @says("{message}")
-@advises("{remedy}", "Read the kubelet's log: mk8s logs kubelet-{it.node}")
+@advises("{remedy}", UNKNOWN + KUBELET_LOG)
 def setup_fails(it: Pod) -> Seen:
     """A volume, the sandbox or a device cannot be set up."""
     if it.stage is Stage.SETUP and (event := it.setup_failure):
         remedy = _remedy(f"{event['reason']} {event.get('message')}")
-        yield seen(reason=event["reason"], message=event.get("message"), remedy=remedy)
+        yield seen(reason=event["reason"], message=event.get("message"), remedy=remedy, kubelet_log=kubelet_log(it))
 
 
 @refinement("MissingReference")

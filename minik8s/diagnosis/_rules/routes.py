@@ -11,7 +11,7 @@ from minik8s.diagnosis._facts.policies import ANYBODY
 from minik8s.diagnosis._facts.requests import Answer, Lookup, PodRequest, Request
 from minik8s.diagnosis._facts.routing import NGINX
 from minik8s.diagnosis._rules.evidence import HINT, Seen, firm_if, seen
-from minik8s.diagnosis._rules.table import advises, cause, note, says, shows, symptom
+from minik8s.diagnosis._rules.table import UNKNOWN, advises, cause, note, says, shows, symptom
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import event_time
 
@@ -225,7 +225,7 @@ def class_not_accepted(it: Gateway) -> Seen:
     "its rules are for the hosts {served}, not for {it.host}", "no Ingress, HTTPRoute or Service has the host {it.host}"
 )
 @shows("closest: {it.similar_host}", "the hosts are {hosts}")
-@advises("Send the host's name, as in: curl -H 'Host: {served[0]}' {it.url}")
+@advises("Send the host's name, as in: curl -H 'Host: {served[0]}' {it.url:shell}")
 @advises("Correct the URL or the rule's host, or create an Ingress for it.")
 def no_such_host(it: Request) -> Seen:
     """No route has the host of a request."""
@@ -276,6 +276,7 @@ def no_such_listener(it: Request) -> Seen:
 @says("{is_own:if}no Service has the nodePort {it.url.port}, so the cluster does not publish it at {it.host}")
 @says("no Service, Ingress, pod or node has the address {it.ip}")
 @shows("{near:each}")
+@advises("{is_own:if}{it.is_in_admin:if}Use a NodePort Service and its nodePort, or an Ingress.")
 @advises("{is_own:if}Use a NodePort Service and its nodePort, an Ingress, or mk8s port-forward.")
 @advises("Compare it with: mk8s get services,ingresses -A")
 def not_published(it: Request) -> Seen:
@@ -294,7 +295,10 @@ def not_published(it: Request) -> Seen:
 
 @cause("ConnectionFailed", hop="request", proximate=True)
 @says("this machine cannot connect to port {it.url.port} of {it.host}: {it.connection_error}")
-@advises("Use the published address (mk8s get services,nodes -o wide; 127.0.0.1 on Compose), or mk8s port-forward.")
+@advises(
+    UNKNOWN + "A cluster without root or under Compose answers at 127.0.0.1, and others at the addresses in: "
+    "mk8s get services,nodes -o wide"
+)
 def connection_fails(it: Request) -> Seen:
     """This machine cannot connect to an address and port that the cluster should serve."""
     if it.connection_error:
@@ -312,7 +316,10 @@ def host_not_resolved(it: Lookup) -> Seen:
         yield seen(host=it.request.host, resolved=resolved, address=it.request.addresses[0])
 
 
-@note("only pods and nodes reach this name or address; from this machine, use mk8s port-forward")
+@note(
+    "{it.is_in_admin:if}only pods and nodes reach this name or address; for your machine, use a NodePort Service",
+    "only pods and nodes reach this name or address; from this machine, use mk8s port-forward",
+)
 def inside_only(it: Request) -> Seen:
     """A request from this machine names a Service."""
     if it.call and it.call.service and not it.client.pod:
@@ -332,9 +339,9 @@ def no_known_port(it: PodRequest) -> Seen:
 @says(
     "{it.target} answers GET {it.url.path} with {code}", "GET {it.url.path} to {it.target} got no answer: {it.outcome}"
 )
-@advises("{is_guarded:if}The request arrives, but needs credentials, which mk8s why does not send.")
+@advises("{is_guarded:if}The request arrives, but needs credentials, and none were sent.")
 @advises("{code:if}The request arrives; check its path, and the application's log.")
-@advises("Check that this machine can reach that address: mk8s status")
+@advises(UNKNOWN + "See whether all components run: mk8s status")
 def bad_answer(it: Answer) -> Seen:
     """The one GET gets an error, or no answer."""
     if isinstance(it.outcome, int) and it.outcome >= 400:

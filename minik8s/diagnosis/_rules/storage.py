@@ -51,7 +51,7 @@ def class_not_found(it: Claim) -> Seen:
 
 @cause("{reason}", proximate=True)
 @says("{message}", "{it.storage_class[provisioner]} has not created a volume yet", "it is not bound")
-@advises("{message:if}Change the claim so that its class can provision it, as the message says.")
+@advises("{message:if}Correct what the provisioner's message names, which may be in the claim, its class or the node.")
 @advises("If this lasts, check that the provisioner of storageclass/{it.class_name} is installed and runs.")
 def not_provisioned(it: Claim) -> Seen:
     """The provisioner refuses a claim, or does not answer."""

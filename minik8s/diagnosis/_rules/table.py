@@ -18,6 +18,17 @@ from minik8s.diagnosis.model import Finding, Ref
 
 #: Advice that several families share.
 CONTROLLERS = "If this lasts, check that the controller manager runs and is not paused: mk8s status"
+#: Begins the advice where the evidence implies no remedy.
+UNKNOWN = "The cause is unknown. "
+#: Takes the result of :func:`kubelet_log`.
+KUBELET_LOG = "Read the kubelet's log{kubelet_log}"
+
+
+def kubelet_log(it: Vertex) -> str:
+    """Say where and how to read the log of the kubelet of a node, or of a pod's node."""
+    node = it.name if it.ref.kind == "Node" else it.obj["spec"].get("nodeName", "")
+    is_elsewhere = len(it.facts.states) > len(it.facts.stopped) and f"kubelet-{node}" not in it.facts.states
+    return f"{f' on the machine that runs {node}' if is_elsewhere else ''}: mk8s logs kubelet-{node}"
 
 
 class Role(enum.Enum):

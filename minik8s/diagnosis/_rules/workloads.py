@@ -34,7 +34,7 @@ _REFUSALS = {
     "failed calling webhook": "Repair the webhook's server.",
     "admission webhook": "Change the pod template so that the webhook admits it.",
     "ValidatingAdmissionPolicy": "Change the pod template so that the policy admits it.",
-    "service account": "Correct serviceAccountName, or create it: mk8s create serviceaccount NAME{n}",
+    "service account": "Correct serviceAccountName, or create it: mk8s create serviceaccount {account}{n}",
     "must be less than or equal to": "Set limits too, or stay under the default limit: mk8s describe limitrange{n}",
     "usage per": "Keep the requests and limits within the LimitRange: mk8s describe limitrange{n}",
 }
@@ -56,7 +56,8 @@ def refused(it: Workload) -> Seen:
     if it.refusal:
         message = it.refusal.get("message", "")
         remedies = (text for pattern, text in _REFUSALS.items() if re.search(pattern, message))
-        remedy = next(remedies, "").format(n=it.ref.namespace_flag)
+        account = it.spec.get("template", {}).get("spec", {}).get("serviceAccountName", "default")
+        remedy = next(remedies, "").format(n=it.ref.namespace_flag, account=account)
         candidates = it.facts.all("ResourceQuota", it.namespace) if "quota: " in message else []
         quotas = [quota for quota in candidates if f"quota: {meta.name(quota)}" in message]
         older = workloads.serving_predecessor(it.facts, it.obj) if "exceeded quota" in message else None
@@ -159,7 +160,7 @@ def governing_service(it: StatefulSet) -> Seen:
     elif (service := it.facts.get(it.service)) and not network.is_headless(service):
         # Many charts do this for a single replica, which nothing calls by its own name.
         weight = SUSPECT if it.wanted > 1 else HINT
-        yield seen(weight, obj=service, field="spec.clusterIP", reason="ServiceNotHeadless", plain=service)
+        yield seen(weight, field="spec.serviceName", reason="ServiceNotHeadless", plain=service)
 
 
 @cause("NoMatchingNodes")
