@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import sys
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -15,6 +16,7 @@ from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
+from minik8s.cluster.state import selection
 from minik8s.componentbase.net.relay import chunks, close, reset_after_flush, reset_on_close, send, uploading
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
@@ -30,6 +32,10 @@ _DATA = 0
 _ERROR = 1
 #: Only with the first, which our kubelet speaks, can the pod be told that the local client has finished sending.
 _PROTOCOLS = ["v5.portforward.minik8s.io", "v4.channel.k8s.io"]
+_IN_ADMIN = (
+    "Warning: this listens inside the admin container, which your machine does not reach. Use a NodePort Service, "
+    "or run this on your machine, in the clone: kubectl --kubeconfig kubeconfig port-forward ..."
+)
 
 
 @concurrent
@@ -45,6 +51,8 @@ async def forward(session: Session, options: PortForwardOptions) -> int:
     if phase != "Running":
         raise CliError(f"unable to forward port because pod is not running. Current status={phase}")
 
+    if selection.CLONE_VARIABLE in os.environ:
+        print(_IN_ADMIN, file=sys.stderr, flush=True)
     lost = asyncio.Event()
     servers = []
     for local, remote in ports:
