@@ -311,6 +311,8 @@ CASES = {
     "sub_path": (
         lambda key: [crashed(**mounting(mount={"subPath": key})), FILES], "app.cnf", "app.conf",
         "subPath app.cnf is not in"),
+    "switches_user": (
+        crashed, "chown: /data: Invalid argument", "open: /data: Invalid argument", "mk8s doctor --fix"),
     "privilege": (
         crashed, "bind() to 0.0.0.0:80 failed (13: Permission denied)", "/data: Permission denied", "below 1024"),
     "file_permission": (

@@ -184,3 +184,16 @@ def test_a_command_selects_the_cluster_and_the_namespace_of_the_question(cluster
         assert cluster.get("deployment/aimed", home)["spec"]["replicas"] == 1
     finally:
         cluster.kubectl("delete", "deployment/aimed", f"--namespace={home}")
+
+
+def test_port_forward_in_the_admin_container_says_that_it_listens_there(cluster, namespace, tmp_path):
+    cluster.apply(pod("web"))
+    cluster.wait_for("pod/web", "Ready", timeout=120)
+    command = [LAUNCHER, "port-forward", f"--kubeconfig={cluster.kubeconfig}", f"-n{namespace}", "web", ":80"]
+    environment = {**cluster.environment, "MK8S_CLONE": str(tmp_path)}
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as forward:
+        try:
+            assert b"inside the admin container" in forward.stdout.readline()
+            assert forward.stdout.readline().startswith(b"Forwarding from")
+        finally:
+            forward.kill()
