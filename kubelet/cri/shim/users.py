@@ -11,6 +11,7 @@ pod's root.
 from __future__ import annotations
 
 import posix
+from posixpath import dirname, islink
 
 from . import processes, rootfs, syscalls
 from .syscalls import MS_PRIVATE, MS_REC, mount
@@ -107,7 +108,12 @@ def sources(spec: dict[str, Any], note: Callable[[str], None]) -> rootfs.Sources
     for mount_point, tree in (*prepared.volumes.items(), *prepared.programs.items()):
         _map(tree, users, names.get(mount_point, mount_point))
     mount("", "/", "", MS_REC | MS_PRIVATE)
-    layer_directories = {spec["layers"], *(directory for directory, _, _ in spec["images"].values())}
+    layer_directories = set()
+    for directory, lower, *_ in ((spec["layers"], spec["lower"]), *spec["images"].values()):
+        layer_directories.add(directory)
+        # A layer in the user's cache is a symlink to a directory within its entry there.
+        links = filter(islink, (f"{directory}/{name}" for name in lower))
+        layer_directories.update(dirname(posix.readlink(link)) for link in links)
     for path in layer_directories:
         layers = syscalls.open_tree(path, recursive=False)
         _map(layers, users, path)
