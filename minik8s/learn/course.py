@@ -301,6 +301,7 @@ class Course:
 
     def _reuse_cluster(self) -> bool:
         """Reset the running cluster. Return False if there is none, or if the learner has left it beyond that."""
+        from minik8s.cluster.certs import kubeconfig
         from minik8s.kubeclient import ApiError, TransportError
 
         record = self.record()
@@ -308,7 +309,7 @@ class Course:
             return False
         try:
             if self.home.own_kubeconfig != self.home.kubeconfig:  # undoes a change of namespace, context or user
-                statefile.write(self.home.kubeconfig, self.home.own_kubeconfig.read_bytes())
+                kubeconfig.reset(self.home)
             self.start_cluster(Progress(quiet=True))
             with self.lab() as lab:
                 if lab.static_pods():
