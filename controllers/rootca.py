@@ -26,12 +26,12 @@ class RootCACertPublisher(BaseController):
         self.maps = self.watch("v1", "configmaps", field_selector=f"metadata.name={NAME}")
         self.api = self.client.resource("v1", "configmaps")
         self.namespaces.on(self._namespace_changed, lambda old, new: self._namespace_changed(new))
-        self.maps.on(None, lambda old, new: self.queue.add(meta.namespace(new)), self._config_map_deleted)
+        self.maps.on_any(self._config_map_changed)
 
     def _namespace_changed(self, namespace: Object) -> None:
         self.queue.add(meta.name(namespace))
 
-    def _config_map_deleted(self, config_map: Object) -> None:
+    def _config_map_changed(self, config_map: Object) -> None:
         self.queue.add(meta.namespace(config_map))
 
     async def reconcile(self, key: str) -> None:
@@ -44,7 +44,7 @@ class RootCACertPublisher(BaseController):
             metadata = {"name": NAME, "namespace": key, "annotations": {"kubernetes.io/description": _DESCRIPTION}}
             wanted = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
             if created := await create_if_absent(self.api.create(wanted)):
-                self.maps.expect(created, self._config_map_deleted)
+                self.maps.expect(created, self._config_map_changed)
         elif current.get("data") != data:
             metadata = {
                 **current["metadata"],

@@ -10,7 +10,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.auth.tokenkeys import Keys
+from minik8s.componentbase.auth.tokenkeys import Keys, legacy_claims
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
@@ -18,7 +18,6 @@ from minik8s.kubeclient.informer import key_of
 TYPE = "kubernetes.io/service-account-token"
 _NAME_ANNOTATION = "kubernetes.io/service-account.name"
 _UID_ANNOTATION = "kubernetes.io/service-account.uid"
-_CLAIM_PREFIX = "kubernetes.io/serviceaccount/"
 
 
 class TokensController(BaseController):
@@ -95,16 +94,7 @@ class TokensController(BaseController):
         """Issue a legacy token for the account, which names the secret and never expires."""
         if self._key is None:
             self._key = Keys(self.context.options.service_account_private_key_file, ()).signing()
-        namespace = meta.namespace(account)
-        name = meta.name(account)
-        claims = {
-            "iss": "kubernetes/serviceaccount",
-            f"{_CLAIM_PREFIX}namespace": namespace,
-            f"{_CLAIM_PREFIX}secret.name": meta.name(secret),
-            f"{_CLAIM_PREFIX}service-account.name": name,
-            f"{_CLAIM_PREFIX}service-account.uid": meta.uid(account),
-            "sub": f"system:serviceaccount:{namespace}:{name}",
-        }
+        claims = legacy_claims(meta.namespace(account), meta.name(secret), meta.name(account), meta.uid(account))
         token: str = self._key.sign(claims)
         return token
 

@@ -15,10 +15,13 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.encryption import configuration
-from minik8s.apiserver.encryption.store import _is_readable, _with_key
+from minik8s.apiserver.encryption.store import _is_readable, _with_key, keys_for
 
 
 async def _transform(configured: list[configuration.ResourceKeys], key: bytes, stored: bytes, new: bytes) -> bytes:
+    if not stored:  # a new object
+        own = keys_for(configured, key.decode().removeprefix("/registry/"))
+        return await _with_key(own.seal, new, key) if own else new
     for keys in configured:
         for candidate in keys.keys:  # the key that opens the value is one that its resource accepts
             alone = keys._replace(keys=(candidate,))

@@ -29,9 +29,13 @@ async def client(home: Home, member: str, consequence: str) -> AsyncIterator["Cl
 async def write(home: Home, member: str, changes: Mapping[str, bytes | None]) -> None:
     """Set keys, whatever they hold. None deletes one."""
     async with client(home, member, "some objects may be unchanged") as opened:
-        for key, value in changes.items():
-            body = {"key": b64encode(key.encode(errors="surrogateescape")).decode()}
-            if value is None:
-                await opened.json("POST", "/v3/kv/deleterange", body=body)
-            else:
-                await opened.json("POST", "/v3/kv/put", body={**body, "value": b64encode(value).decode()})
+        await apply(opened, changes)
+
+
+async def apply(store: "Client", changes: Mapping[str, bytes | None]) -> None:
+    for key, value in changes.items():
+        body = {"key": b64encode(key.encode(errors="surrogateescape")).decode()}
+        if value is None:
+            await store.json("POST", "/v3/kv/deleterange", body=body)
+        else:
+            await store.json("POST", "/v3/kv/put", body={**body, "value": b64encode(value).decode()})

@@ -62,7 +62,7 @@ def changes(
             new = _moved_volume(value, spec, home, former) if is_volume else _renumbered(key, value, prefixes)
             if new != value:
                 changed[key] = new
-    return changed | _transform(values, changed, spec, keys_in or home)
+    return changed | transform(values, changed, spec, keys_in or home)
 
 
 def without_other_planes(values: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes | None]:
@@ -77,7 +77,7 @@ def without_other_planes(values: Mapping[str, bytes], spec: Spec, home: Home) ->
         del config_map["data"][plane.name]
     changed = {key: orjson.dumps(config_map)}
     nodes = [_NODES + node for plane in others for node in plane.nodes]
-    return {**changed, **_transform(values, changed, spec, home), **dict.fromkeys(nodes)}
+    return {**changed, **transform(values, changed, spec, home), **dict.fromkeys(nodes)}
 
 
 def volumes(values: Mapping[str, bytes], spec: Spec, home: Home) -> list[Volume]:
@@ -93,12 +93,15 @@ def volumes(values: Mapping[str, bytes], spec: Spec, home: Home) -> list[Volume]
 
 def _decrypted(values: Mapping[str, bytes], prefixes: tuple[str, ...], spec: Spec, home: Home) -> dict[str, bytes]:
     selected = {key: value for key, value in values.items() if key.startswith(prefixes)}
-    return selected | _transform(values, dict.fromkeys(selected, b""), spec, home)
+    return selected | transform(values, dict.fromkeys(selected, b""), spec, home)
 
 
-def _transform(stored: Mapping[str, bytes], new: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes]:
-    """For the keys of ``new`` that are stored encrypted, encrypt the new value or, if empty, decrypt the stored one."""
-    encrypted = [key for key in new if stored[key].startswith(_ENCRYPTED)]
+def transform(stored: Mapping[str, bytes], new: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes]:
+    """For the keys of ``new`` that are stored encrypted, encrypt the new value or, if empty, decrypt the stored one.
+
+    A new object, whose stored value is empty, is encrypted if its resource is.
+    """
+    encrypted = [key for key in new if stored[key].startswith(_ENCRYPTED) or (new[key] and not stored[key])]
     config = _flagfiles.path_of(spec, home, flagfiles.ENCRYPTION) if encrypted else None
     return _offline({key: (stored[key], new[key]) for key in encrypted}, str(config)) if config else {}
 

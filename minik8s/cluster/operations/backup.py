@@ -8,11 +8,13 @@ import asyncio
 import contextlib
 import gzip
 import os
+import shlex
 import tarfile
 import tempfile
 import zlib
 from base64 import b64decode
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,8 +22,12 @@ import orjson
 
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.machines import sharedsettings, storepeers
 from minik8s.cluster.operations import _archive, _flagfiles, _livestore, _localize, datadirs, down, rejoin, repair
+from minik8s.cluster.operations._phases import lifecycle, runner
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.planning import apibalancer, flagfiles, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
@@ -77,7 +83,8 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         location = origin.former(home.path) or os.path.realpath(home.path)
         header = {"format": _FORMAT, "name": home.name, "location": location}
         if spec.uses_compose:
-            header["compose"] = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
+            shape = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
+            header["compose"] = shape | {"service-cidr": spec.service_cidr}
         (scratch / _HEADER).write_bytes(orjson.dumps(header))
         versions = _volume_versions(home)
         _save_store(home, spec, scratch / _STORE)
@@ -217,38 +224,62 @@ def saved_name(file: Path) -> str:
         return str(header["name"])
 
 
-def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False) -> None:
+def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False, dry_run: bool = False) -> None:
     """Make the stopped cluster ``home`` from a backup.
 
     With ``replace``, an existing cluster is stopped and moved aside, but only once the backup has proved to be whole.
     """
+    command = ["mk8s", "backup", "restore", str(file.absolute()), "--replace", "--name", home.name]
     with failure.exclusively(home, progress.note):
-        with _reading(file, verify=False) as (_, _, header):
-            shape = header.get("compose")
-        if shape:  # the saved cluster's data were in volumes, so there is no directory to rename
-            from minik8s.cluster.operations import _composerestore
+        journal = Journal(home, "restore-backup", shlex.join(command))
+        runner.run(_restore_phases(file, journal, progress, replace=replace), journal, progress, dry_run=dry_run)
 
-            if selection.TOOLBOX_VARIABLE not in os.environ:
-                _composerestore.restore(file, shape, home, progress, replace=replace)
-                return
-            has_data = _composerestore.has_data()
-            move_in = _composerestore.move_in
-        elif not home.exists() and selection.CLONE_VARIABLE in os.environ:
-            raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
-        else:
-            has_data = os.path.lexists(home.path)
-            move_in = _move_in
-        if has_data and not replace:
-            raise ClusterError(
-                f"cluster {home.name} exists: choose another --name, or add --replace to move that one aside"
-            )
-        staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
-        is_rootless = False if shape else None
-        try:
-            down.with_pod_owners(staged, lambda: _stage(file, staged, home, progress), is_rootless=is_rootless)
-            move_in(staged, home, progress)
-        finally:
-            down.with_pod_owners(staged, lambda: _discard(staged), is_rootless=is_rootless)
+
+def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace: bool) -> list[Phase]:
+    home = journal.home
+    staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
+    with _reading(file, verify=False) as (_, _, header):
+        shape = header.get("compose")
+    if shape:  # the saved cluster's data were in volumes, so there is no directory to rename
+        from minik8s.cluster.operations import _composerestore
+
+        if selection.TOOLBOX_VARIABLE not in os.environ:  # the phases below run in there, and recover there
+            in_toolbox = partial(_composerestore.restore, file, shape, home, progress, replace=replace)
+            return [
+                Phase("toolbox", "restore into the volumes of a Compose project", in_toolbox, changes_cluster=False)
+            ]
+        has_data = _composerestore.has_data()
+        swap = [Phase("move-in", "fill the volumes", partial(_composerestore.move_in, staged, home, progress))]
+    elif not home.exists() and selection.CLONE_VARIABLE in os.environ:
+        raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
+    else:
+        has_data = os.path.lexists(home.path)
+        swap = [*(_making_way(journal, progress) if has_data else ()), _moving_in(staged, home)]
+    if has_data and not replace:
+        raise ClusterError(
+            f"cluster {home.name} exists: choose another --name, or add --replace to move that one aside"
+        )
+
+    def in_staged(work: Callable[[], None]) -> Callable[[], None]:
+        return lambda: down.with_pod_owners(staged, work, is_rootless=False if shape else None)
+
+    unpack = in_staged(partial(_stage, file, staged, home, progress))
+    derive = in_staged(partial(_derive, staged, home, progress))
+    discard = in_staged(partial(_discard, staged))
+    return [
+        Phase("unpack", "unpack and verify the backup", unpack, undo=discard, changes_cluster=False),
+        Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, changes_cluster=False),
+        *swap,
+        Phase("clean-up", "remove the scratch files", discard, changes_cluster=False),
+    ]
+
+
+def _derive(staged: Home, home: Home, progress: Progress) -> None:
+    spec = Spec.load(staged)
+    rejoin.derive_from_keys(staged, spec)
+    saved, replaced = (keyfiles.read_certificate(each.pki / "ca.crt") for each in (staged, home))
+    if saved and replaced and saved.public_key() != replaced.public_key():
+        progress.note(f"the backup has other keys than the cluster; if they leaked: mk8s rotate-ca --name {home.name}")
 
 
 def _stage(file: Path, staged: Home, home: Home, progress: Progress) -> None:
@@ -367,20 +398,50 @@ def _invalid(file: Path, reason: str) -> ClusterError:
     )
 
 
-def _move_in(staged: Home, home: Home, progress: Progress) -> None:
-    if os.path.lexists(home.path):
-        _put_aside(home, progress)
-    staged.path.rename(home.path)
-    statefile.sync(home.path.parent)
+def _making_way(journal: Journal, progress: Progress) -> list[Phase]:
+    """Return the phases that stop the existing cluster and set it aside."""
+    home = journal.home
+    asides: list[Path] = []
+
+    def stop() -> None:
+        with contextlib.suppress(ClusterError):
+            Spec.load(home)  # renames a damaged cluster.json, which would keep the cluster from being stopped
+            journal.facts["was-running"] = provider_of(home).is_running()
+        lifecycle.stop(home, progress)
+
+    def start() -> None:
+        if journal.facts.get("was-running"):
+            lifecycle.start(home, progress)
+
+    def set_aside() -> None:
+        asides.append(aside := down.set_aside(home))
+        journal.finish(moved_to=Home.at(aside))
+        progress.done(f"the previous cluster {home.name} is kept in {aside}")
+        progress.done(f"to delete it: {down.purge_command(aside)}")
+
+    def put_back() -> None:
+        for aside in asides:
+            _rename(aside, home.path)
+            aside.parent.rmdir()
+
+    return [
+        Phase("stop", f"stop cluster {home.name}", stop, undo=start),
+        Phase("set-aside", f"move {home.path} aside", set_aside, undo=put_back),
+    ]
 
 
-def _put_aside(home: Home, progress: Progress) -> None:
-    with contextlib.suppress(ClusterError):
-        Spec.load(home)  # renames a damaged cluster.json, which would keep the cluster from being stopped
-    down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
-    aside = down.set_aside(home)
-    progress.done(f"the previous cluster {home.name} is kept in {aside}")
-    progress.done(f"to delete it: {down.purge_command(aside)}")
+def _moving_in(staged: Home, home: Home) -> Phase:
+    def move_out() -> None:
+        if not staged.path.exists():
+            staged.path.parent.mkdir(mode=0o700, exist_ok=True)
+            _rename(home.path, staged.path)
+
+    return Phase("move-in", f"create {home.path}", partial(_rename, staged.path, home.path), undo=move_out)
+
+
+def _rename(source: Path, target: Path) -> None:
+    source.rename(target)
+    statefile.sync(target.parent)
 
 
 def _discard(staged: Home) -> None:

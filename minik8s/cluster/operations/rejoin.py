@@ -5,6 +5,7 @@ certificate expired, the store gone on without it, or it may have been restored 
 import asyncio
 import contextlib
 import datetime
+import shutil
 import socket
 import tempfile
 from collections.abc import Iterator
@@ -18,6 +19,7 @@ from minik8s.cluster.machines import iproute, store, storepeers
 from minik8s.cluster.operations import datadirs
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -35,7 +37,7 @@ def returning(home: Home, spec: Spec, progress: Progress) -> Iterator[None]:
     learners = asyncio.run(_announce(home, spec, progress))
     if (marker := saved_address_file(home)).exists():
         if not is_local(address := marker.read_text()):
-            _replace_authorities(home, address, progress)
+            _replace_authorities(home, spec, address, progress)
         marker.unlink()
         statefile.sync(home.pki)
     yield
@@ -48,15 +50,26 @@ def saved_address_file(home: Home) -> Path:
     return home.pki / "saved-address"
 
 
-def _replace_authorities(home: Home, saved_address: str, progress: Progress) -> None:
+def _replace_authorities(home: Home, spec: Spec, saved_address: str, progress: Progress) -> None:
     """Make a restored cluster one that no machine or client of the saved cluster can take for its own. Repeatable.
 
     The saved cluster's control planes may return, or be alive beyond a partition, and they never ask at this address.
     """
     home.own_kubeconfig.unlink(missing_ok=True)  # or the user's entries for the saved cluster would get the new CA
     replace_keys(home, ("ca", "etcd/ca"))
+    derive_from_keys(home, spec)
     progress.done(f"this machine lacks the saved one's address, {saved_address}, so the cluster has new CAs")
     progress.note("old kubeconfigs do not work here; to move a worker here with its volumes, repeat its join")
+
+
+def derive_from_keys(home: Home, spec: Spec) -> None:
+    """Match the objects of a store that was just restored, and has not run since, to the cluster's keys."""
+    from minik8s.cluster.operations._derived import DerivedObjects
+
+    contents = datadirs.read(home, next(iter(store_members(home).values())).directory)
+    changes = DerivedObjects(contents.values, spec, home).changes()
+    if changes and (copy := datadirs.rebuild(home, spec, contents.source, changes, rewinds=True)):
+        shutil.rmtree(copy.parent)  # the backup has the same
 
 
 def replace_keys(home: Home, names: tuple[str, ...]) -> None:

@@ -6,6 +6,7 @@ cluster is running. The previous data is kept in the cluster's ``replaced`` dire
 
 import asyncio
 import contextlib
+import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,7 +15,10 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import sharedsettings, store, storepeers
-from minik8s.cluster.operations import _livestore, _localize, datadirs, rejoin, snapshots
+from minik8s.cluster.operations import _derived, _livestore, _localize, datadirs, rejoin, snapshots
+from minik8s.cluster.operations._phases import runner
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations.datadirs import Contents, DamagedStore
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.processes import control, snapshotschedule
@@ -423,35 +427,71 @@ def delete(home: Home, keys: list[str], progress: Progress) -> None:
             _rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
 
 
-def restore_snapshot(home: Home, saved: snapshots.Snapshot, keys: list[str], progress: Progress) -> int:
-    """Restore a snapshot, or only its ``keys``, and return the number of objects changed.
+def restore_snapshot(
+    home: Home, saved: snapshots.Snapshot, keys: list[str], progress: Progress, *, name: str = "", dry_run: bool = False
+) -> int:
+    """Restore the snapshot ``name``, or only its ``keys``, and return the number of objects changed.
 
     A store that has a quorum is changed through its API. Any other, also of a stopped cluster, is rebuilt.
     """
+    command = ["mk8s", "snapshot", "restore", name or "NAME", *(f"--key={key}" for key in keys), "--name", home.name]
     with _locked(home, progress) as spec:
-        saved = _for_this_cluster(saved, spec, home)
-        for key in keys:
-            if key not in saved:
-                raise ClusterError(f"the snapshot has no key {key}")
-        if corrupt := _corrupt_keys(saved).intersection(keys or saved):
-            raise ClusterError(f"the snapshot's copy of {min(corrupt)} is corrupt; nothing was restored: use another")
-        knows_flags = not spec.uses_compose and not spec.has_kubeadm_layout
-        if knows_flags and (lost := _localize.unreadable({key: saved[key] for key in keys or saved}, spec, home)):
-            raise ClusterError(
-                f"the cluster cannot decrypt the snapshot's copy of {lost[0]}; nothing was restored: add the key of "
-                "that time, or the provider identity, to its encryption configuration, and run mk8s up"
-            )
-        if not keys and (member := answering_member(home, spec)):
-            return asyncio.run(_restore_live(home, member, saved))
-        if keys and (member := _member_of_shared_store(home, spec)):
-            asyncio.run(_livestore.write(home, member, {key: saved[key] for key in keys}))
-            return len(keys)
-        with _store_stopped(home, list(store_members(home))):
+        journal = Journal(home, "restore-keys" if keys else "restore-snapshot", shlex.join(command))
+        wanted = _restorable(saved, keys, spec, home, progress)
+        member = _member_of_shared_store(home, spec) if keys else answering_member(home, spec)
+        counts = []
+
+        def write() -> None:
+            if keys:
+                asyncio.run(_livestore.write(home, member, wanted))
+            counts.append(len(wanted) if keys else asyncio.run(_restore_live(home, member, wanted)))
+
+        def source() -> Contents | None:
             contents = newest_of_quorum(home, spec) if keys else examine(home, spec).newest()
-            changes = {key: saved[key] for key in keys} or _differences(saved, contents.values if contents else {})
             _refuse_remote_members(home, spec, contents)
-            _rebuild_from(home, spec, contents, changes, progress, rewinds=True)
-        return len(changes)
+            return contents
+
+        def rebuild() -> None:
+            with _store_stopped(home, list(store_members(home))):
+                contents = source()
+                present = contents.values if contents else {}
+                changes = wanted if keys else _differences(wanted, present)
+                _rebuild_from(home, spec, contents, changes, progress, rewinds=True)
+            counts.append(len(changes))
+
+        live = Phase("write", "write the snapshot's objects to the running store", write)
+        offline = Phase("rebuild", "rebuild the store with the snapshot's objects", rebuild, check=source)
+        runner.run([live if member else offline], journal, progress, dry_run=dry_run)
+        return sum(counts)
+
+
+def _restorable(
+    saved: snapshots.Snapshot, keys: list[str], spec: Spec, home: Home, progress: Progress
+) -> snapshots.Snapshot:
+    """Return a snapshot, or its ``keys``, as the cluster needs it today. Raises ClusterError if it is unusable."""
+    saved = _for_this_cluster(saved, spec, home)
+    for key in keys:
+        if key not in saved:
+            raise ClusterError(f"the snapshot has no key {key}")
+    if corrupt := _corrupt_keys(saved).intersection(keys or saved):
+        raise ClusterError(f"the snapshot's copy of {min(corrupt)} is corrupt; nothing was restored: use another")
+    knows_flags = not spec.uses_compose and not spec.has_kubeadm_layout
+    if knows_flags and (lost := _localize.unreadable({key: saved[key] for key in keys or saved}, spec, home)):
+        raise ClusterError(
+            f"the cluster cannot decrypt the snapshot's copy of {lost[0]}; nothing was restored: add the key of "
+            "that time, or the provider identity, to its encryption configuration, and run mk8s up"
+        )
+    derived = _derived.DerivedObjects(saved, spec, home)
+    changes = derived.changes()
+    if derived.are_of_other_keys():
+        changes |= dict.fromkeys(_derived.join_credentials(saved))
+        progress.note("the snapshot may predate the cluster's keys: its join tokens and signing requests are left out")
+        if derived.has_unreadable_tokens():
+            progress.note("to have a token in a Secret signed again, remove the Secret's key token")
+    current = {key: value for key, value in (saved | changes).items() if value is not None}
+    if revoked := [key for key in keys if key not in current]:
+        raise ClusterError(f"{revoked[0]} is of the cluster's previous keys, and cannot be restored")
+    return {key: current[key] for key in keys} or current
 
 
 def take_snapshot(home: Home) -> snapshots.Snapshot:

@@ -10,7 +10,7 @@ nodes/<node>/    the kubelet's root directory
 nodefs/<node>/   with --layout kubeadm, the node's own files
 replaced/        the store's data before each repair
 logs/            one file for each process
-run/             pid files, the supervisor's socket and lock
+run/             pid files, the supervisor's socket and lock, the journals of unfinished operations
 """
 
 import contextlib
@@ -18,6 +18,7 @@ import errno
 import fcntl
 import os
 import re
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -30,6 +31,8 @@ from minik8s.componentbase.linux.privileges import has_root, outer_user
 _MAX_FILE_BYTES = 1 << 16
 OWN_KUBECONFIG = "mk8s"
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,18}[a-z0-9])?")
+#: The threads of this process that hold a cluster's lock, each with the cluster's directory.
+_lock_holders: set[tuple[int, Path]] = set()
 
 
 def root() -> Path:
@@ -117,14 +120,25 @@ class Home:
 
     @contextmanager
     def locked(self, on_wait: Callable[[], None]) -> Iterator[None]:
-        """Hold the cluster's lock, which serializes ``up`` and ``down``. Calls ``on_wait`` if another holds it."""
+        """Hold the cluster's lock, which serializes ``up`` and ``down``. Calls ``on_wait`` if another holds it.
+
+        The thread that holds it may take it again, so that one operation can be a phase of another.
+        """
+        holder = (threading.get_ident(), self.path)
+        if holder in _lock_holders:
+            yield
+            return
         try:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
             raise _unusable(error) from None
         # Beside the folder, not in it: `down --purge` removes the folder while others wait for the lock.
         with flock(self.path.parent / f".{self.name}.lock", on_wait):
-            yield
+            _lock_holders.add(holder)
+            try:
+                yield
+            finally:
+                _lock_holders.remove(holder)
 
 
 def _unusable(error: OSError) -> Exception:

@@ -96,6 +96,19 @@ class Keys:
         return {"keys": [key.jwk() for key in self.by_id().values()]}
 
 
+def legacy_claims(namespace: str, secret: str, account: str, account_uid: str) -> Claims:
+    """Return the claims of the token in a Secret, which names that Secret and never expires."""
+    prefix = "kubernetes.io/serviceaccount/"
+    return {
+        "iss": "kubernetes/serviceaccount",
+        f"{prefix}namespace": namespace,
+        f"{prefix}secret.name": secret,
+        f"{prefix}service-account.name": account,
+        f"{prefix}service-account.uid": account_uid,
+        "sub": f"system:serviceaccount:{namespace}:{account}",
+    }
+
+
 def _load(path: str, *, private: bool) -> Key:
     """Read a PEM private key, certificate or public key. A private key is kept only if ``private`` is set."""
     from cryptography.hazmat.primitives import serialization

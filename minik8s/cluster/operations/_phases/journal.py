@@ -1,0 +1,71 @@
+"""The record of an operation that has begun to change a cluster and has not finished."""
+
+import contextlib
+import hashlib
+import os
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from minik8s.cluster.providers.registry import clone_of
+from minik8s.cluster.state.home import Home
+from minik8s.componentbase.host import statefile
+
+
+class Journal:
+    """One operation's record. ``command`` is what finishes the operation.
+
+    ``facts`` are what its checks saw before the first change, in JSON. A repetition starts with the earlier attempt's.
+    """
+
+    def __init__(self, home: Home, operation: str, command: str) -> None:
+        self.home = home
+        self.command = command
+        folder, prefix = _place(home)
+        self._file = folder / f"{prefix}{operation}.json"
+        self._earlier = _read(self._file)
+        self.facts: dict[str, Any] = dict(self._earlier.get("facts", {}))
+
+    def begin(self, phase: str) -> None:
+        """Record that a phase is about to run. A cluster that has no directory at the moment gets no record."""
+        if self._file.parent.is_dir():
+            statefile.write(self._file, orjson.dumps({"command": self.command, "phase": phase, "facts": self.facts}))
+
+    def finish(self, moved_to: Home | None = None) -> None:
+        """Remove the record. ``moved_to`` is where the cluster's directory is, if it has moved."""
+        file = moved_to.run / self._file.name if moved_to else self._file
+        if file.exists():
+            file.unlink()
+            statefile.sync(file.parent)
+
+    def revert(self) -> None:
+        """Forget this attempt, which was undone. An earlier one is still unfinished."""
+        if self._earlier and self._file.parent.is_dir():
+            statefile.write(self._file, orjson.dumps(self._earlier))
+        else:
+            self.finish()
+
+
+def unfinished(home: Home) -> list[str]:
+    """Describe each operation that must be repeated."""
+    folder, prefix = _place(home)
+    records = filter(None, map(_read, sorted(folder.glob(f"{prefix}*.json"))))
+    return [
+        f"an operation has not got past its phase {record['phase']}; unless it still runs, repeat it: "
+        + record["command"]
+        for record in records
+    ]
+
+
+def _place(home: Home) -> tuple[Path, str]:
+    """Return the records' folder, and how their names begin. A clone's cluster has no directory of its own."""
+    if clone := clone_of(home):
+        return home.path.parent, f".operation-{hashlib.sha256(os.fsencode(clone)).hexdigest()[:8]}-"
+    return home.run, "operation-"
+
+
+def _read(file: Path) -> dict[str, Any]:
+    with contextlib.suppress(FileNotFoundError, NotADirectoryError, ValueError, TypeError):
+        return dict(orjson.loads(file.read_bytes()))
+    return {}

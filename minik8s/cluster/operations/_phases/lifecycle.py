@@ -1,0 +1,23 @@
+"""Stops and starts a whole cluster within another operation, which holds its lock."""
+
+from minik8s.cluster.certs import remote_access
+from minik8s.cluster.deadline import STALL_TIMEOUT
+from minik8s.cluster.operations import down
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+
+def stop(home: Home, progress: Progress) -> None:
+    down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
+
+
+def start(home: Home, progress: Progress) -> None:
+    """Resume this machine's part of a cluster, as ``mk8s up`` does."""
+    from minik8s.cluster.operations import joining, up  # slow, and a restore needs them only after a failure
+
+    spec = Spec.load(home)
+    if spec.host_is_node:
+        joining.start(home, spec, progress, STALL_TIMEOUT)
+    else:
+        remote_access.kubeconfig(home, up.up(up.UpOptions(home.name, parent=home.path.parent), progress).spec)

@@ -1,0 +1,141 @@
+"""Verifies that the workloads which were ready before an operation restarted their pods are ready again."""
+
+import asyncio
+import contextlib
+from collections import Counter
+from collections.abc import Collection, Iterable
+from typing import TypedDict
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.cluster import ClusterError
+from minik8s.cluster.deadline import STALL_TIMEOUT, Deadline
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state.home import Home
+from minik8s.componentbase import wait
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
+
+_FACT = "workloads"
+_LIST_TIMEOUT = 30.0
+_POLL_INTERVAL = 0.5
+_LISTED = 10
+
+
+class Baseline(TypedDict):
+    #: The number of ready pods, by the arguments with which ``mk8s why`` names their controller.
+    ready: dict[str, int]
+    #: The containers that ran. Until its kubelet reports, a pod's stored status still calls them ready.
+    containers: list[str]
+
+
+def workloads(journal: Journal, progress: Progress) -> Phase:
+    """Return the phase that waits for this machine's workloads. Its check records which are ready."""
+    home = journal.home
+
+    def record() -> None:
+        provider = provider_of(home)
+        if not provider.is_running():
+            return
+        try:
+            pods = asyncio.run(_pods(home))
+        except (ApiError, TransportError, TimeoutError) as error:  # the operation may be the repair
+            progress.note(f"cannot list the pods, so their return is not verified: {str(error) or 'no answer'}")
+            return
+        journal.facts[_FACT] = baseline(pods, provider.spec.node_names, journal.facts.get(_FACT))
+
+    def verify() -> None:
+        before: Baseline | None = journal.facts.get(_FACT)
+        if before and before["ready"]:
+            asyncio.run(_await_ready(home, before, progress))
+            progress.done("the workloads that were ready are ready again")
+
+    description = "wait until the workloads that are ready now are ready again"
+    return Phase("verify-workloads", description, verify, check=record, changes_cluster=False)
+
+
+def traffic(journal: Journal, progress: Progress) -> Phase:
+    """Return the phase that runs ``doctor``'s probe on this machine's nodes, if :func:`workloads` saw ready pods."""
+
+    def verify() -> None:
+        from minik8s.cluster.operations import probe  # slow to import
+
+        if not journal.facts.get(_FACT, {}).get("ready"):
+            return
+        provider = provider_of(journal.home)
+        report = probe.run(provider, timeout=STALL_TIMEOUT, nodes=provider.spec.node_names, outside_names=False)
+        if report.leftover:
+            progress.note(report.leftover)
+        if report.failure:
+            raise ClusterError(f"the cluster runs, but fails a check of mk8s doctor: {report.failure}")
+        skipped = ", ".join(result.step for result in report.skipped)
+        progress.done(f"the checks of mk8s doctor pass (not tried: {skipped or 'none'})")
+
+    return Phase("verify-traffic", "send requests between test pods", verify, changes_cluster=False)
+
+
+def baseline(pods: list[Object], nodes: Collection[str], earlier: Baseline | None = None) -> Baseline:
+    """Describe the ready pods on ``nodes`` that a restart must bring back, with those of an ``earlier`` attempt."""
+    lasting = [pod for pod in pods if pod["spec"].get("restartPolicy", "Always") == "Always"]
+    ready = _count_ready(lasting, nodes) | Counter(earlier["ready"] if earlier else {})
+    containers = {container for pod in lasting for container in _containers(pod)}
+    return {"ready": dict(ready), "containers": sorted(containers.union(earlier["containers"] if earlier else ()))}
+
+
+def missing(before: Baseline, pods: list[Object], nodes: Collection[str]) -> list[str]:
+    """Return the workloads with fewer ready pods than ``before``. One that has fewer pods by now needs only those."""
+    stale = set(before["containers"])
+    ready = _count_ready((pod for pod in pods if stale.isdisjoint(_containers(pod))), nodes)
+    local = [pod for pod in pods if pod["spec"].get("nodeName") in (None, *nodes) and not meta.is_deleting(pod)]
+    existing = Counter(map(_workload, local))
+    return sorted(name for name, count in before["ready"].items() if ready[name] < min(count, existing[name]))
+
+
+def _count_ready(pods: Iterable[Object], nodes: Collection[str]) -> Counter[str]:
+    local = (pod for pod in pods if pod["spec"].get("nodeName") in nodes and not meta.is_deleting(pod))
+    return Counter(_workload(pod) for pod in local if meta.condition_is_true(pod, "Ready"))
+
+
+def _workload(pod: Object) -> str:
+    owner = meta.controller_of(pod)
+    name = f"{owner['kind'].lower()}/{owner['name']}" if owner and owner["kind"] != "Node" else f"pod/{meta.name(pod)}"
+    return f"{name} -n {meta.namespace(pod)}"
+
+
+def _containers(pod: Object) -> list[str]:
+    statuses = pod.get("status", {}).get("containerStatuses") or []
+    running = [(status, status.get("state", {}).get("running")) for status in statuses]
+    return [f"{status.get('containerID')} {state.get('startedAt')}" for status, state in running if state]
+
+
+async def _await_ready(home: Home, before: Baseline, progress: Progress) -> None:
+    nodes = provider_of(home).spec.node_names
+    deadline = Deadline()
+    waiting = sorted(before["ready"])
+    async with progress.spinning("waiting for the workloads"):
+        async for _ in wait.AsyncAttempts(None, _POLL_INTERVAL):
+            with contextlib.suppress(ApiError, TransportError, TimeoutError):
+                pods = await _pods(home)
+                waiting = missing(before, pods, nodes)
+                deadline.observe(*_count_ready(pods, nodes).items(), len(waiting))
+            if not waiting:
+                return
+            if deadline.expired:
+                break
+            progress.update(f"waiting for {waiting[0]}" + (f" and {len(waiting) - 1} more" if waiting[1:] else ""))
+    lines = [f"these workloads were ready before, and are not after {deadline}; to see why:"]
+    lines += [f"  mk8s why {name}" for name in waiting[:_LISTED]]
+    if waiting[_LISTED:]:
+        lines.append(f"  and {len(waiting) - _LISTED} more")
+    raise ClusterError("\n".join(lines))
+
+
+async def _pods(home: Home) -> list[Object]:
+    async with admin_client(home) as client, asyncio.timeout(_LIST_TIMEOUT):
+        return list((await client.resource("v1", "pods").list())["items"])
+
+
+def admin_client(home: Home) -> Client:
+    return Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-operation")

@@ -1,0 +1,96 @@
+"""Stored objects follow their cluster's keys."""
+
+import json
+from base64 import b64decode, b64encode
+
+import pytest
+
+from minik8s.cluster.certs import keyfiles
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.operations import _derived, rejoin, repair
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.auth.tokenkeys import Keys
+from tests.cluster.operations.test_reconfiguration import key, write_keys
+
+ROOT_CA = "/registry/configmaps/kube-system/kube-root-ca.crt"
+DELETED_ROOT_CA = "/registry/configmaps/team/kube-root-ca.crt"
+AUTHENTICATION = "/registry/configmaps/kube-system/extension-apiserver-authentication"
+CLUSTER_INFO = "/registry/configmaps/kube-public/cluster-info"
+TOKEN = "/registry/secrets/team/ci"
+JOIN_TOKEN = "/registry/secrets/kube-system/bootstrap-token-abcdef"
+
+
+@pytest.fixture
+def home(tmp_path):
+    home = Home("demo", tmp_path)
+    home.create()
+    (home.pki / "etcd").mkdir()
+    Pki(home.pki).authority("ca", "demo")
+    rejoin.replace_keys(home, (*keyfiles.AUTHORITIES, "sa"))
+    return home
+
+
+def snapshot(home):
+    authority = (home.pki / "ca.crt").read_text()
+    encoded = b64encode(authority.encode()).decode()
+    forged = Keys(str(home.pki / "sa.key"), ()).signing().sign({"sub": "system:serviceaccount:kube-system:admin"})
+    account = {"kubernetes.io/service-account.name": "default", "kubernetes.io/service-account.uid": "1"}
+    objects = {
+        "/registry/namespaces/team": {"status": {"phase": "Active"}},
+        ROOT_CA: {"data": {"ca.crt": authority}},
+        AUTHENTICATION: {"data": {"client-ca-file": authority}},
+        CLUSTER_INFO: {"data": {"kubeconfig": json.dumps({"certificate-authority-data": encoded})}},
+        JOIN_TOKEN: {},
+        TOKEN: {
+            "metadata": {"name": "ci", "namespace": "team", "annotations": account},
+            "type": _derived.TOKEN_TYPE,
+            "data": {"token": b64encode(forged.encode()).decode(), "ca.crt": encoded},
+        },
+    }
+    return {name: json.dumps({"metadata": {}} | obj).encode() for name, obj in objects.items()}
+
+
+def restorable(saved, home, spec=None):
+    return repair._restorable(saved, [], spec or Spec("demo", bridged=False), home, Progress(quiet=True))
+
+
+def test_a_snapshot_of_the_present_keys_only_gains_what_it_lacks(home):
+    saved = snapshot(home)
+    restored = restorable(saved, home)
+    assert restored.pop(DELETED_ROOT_CA)
+    assert restored == saved
+
+
+@pytest.mark.parametrize("is_encrypted", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_snapshot_brings_nothing_of_replaced_keys_back(home, tmp_path, is_encrypted):
+    saved = snapshot(home)
+    spec = Spec("demo", bridged=False)
+    if is_encrypted:
+        [keys] = write_keys(tmp_path / "keys", key("one"), resource="*.*")
+        spec.settings["flags"] = {"apiserver": [f"--encryption-provider-config={tmp_path}/keys"]}
+        saved = {name: keys.seal(value, name.encode()) for name, value in saved.items()}
+    rejoin.replace_keys(home, (*keyfiles.AUTHORITIES, "sa"))
+
+    restored = restorable(saved, home, spec)
+
+    if is_encrypted:
+        restored = {name: keys.open(value, name.encode())[0] for name, value in restored.items()}
+    data = {name: json.loads(value).get("data") for name, value in restored.items()}
+    authority = (home.pki / "ca.crt").read_text()
+    assert JOIN_TOKEN not in data
+    assert data[ROOT_CA] == data[DELETED_ROOT_CA] == {"ca.crt": authority}
+    assert data[AUTHENTICATION] == {"client-ca-file": authority}
+    assert data[TOKEN]["ca.crt"] in data[CLUSTER_INFO]["kubeconfig"]
+    assert b64decode(data[TOKEN]["ca.crt"]).decode() == authority
+    claims = Keys(str(home.pki / "sa.key"), ()).claims(b64decode(data[TOKEN]["token"]).decode())
+    assert claims["sub"] == "system:serviceaccount:team:default"
+
+
+def test_what_upstream_stored_as_protobuf_is_replaced_or_deleted(home):
+    saved = dict.fromkeys((ROOT_CA, AUTHENTICATION), b"k8s\0" + (home.pki / "ca.crt").read_bytes())
+    assert restorable(saved, home) == saved
+    rejoin.replace_keys(home, ("ca",))
+    [bundle] = restorable(saved, home).values()
+    assert json.loads(bundle)["data"] == {"ca.crt": (home.pki / "ca.crt").read_text()}

@@ -1,0 +1,110 @@
+"""The runner of operations, and its verification of workloads."""
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations._phases import journal, runner, verify
+from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
+
+QUIET = Progress(quiet=True)
+
+
+@pytest.fixture
+def home(tmp_path):
+    home = Home("demo", tmp_path)
+    home.create()
+    return home
+
+
+def run(home, failing="", *, error=ClusterError, irreversible="", dry_run=False):
+    """Run the phases a, b and the read-only c. Return the steps that ran, and the error's text."""
+    steps = []
+
+    def step(name):
+        def perform():
+            steps.append(name)
+            if name in failing.split():
+                raise error(name)
+
+        return perform
+
+    phases = [
+        Phase(
+            name,
+            "",
+            step(name),
+            check=step(f"check-{name}"),
+            undo=None if name in irreversible + "c" else step(f"undo-{name}"),
+            changes_cluster=name != "c",
+        )
+        for name in "abc"
+    ]
+    try:
+        runner.run(phases, journal.Journal(home, "test", "mk8s again"), QUIET, dry_run=dry_run)
+    except error as raised:
+        return " ".join(steps[3:]), str(raised)
+    return " ".join(steps[3:]), ""
+
+
+@pytest.mark.parametrize(
+    ("failing", "irreversible", "steps", "must_repeat"),
+    [
+        ("", "", "a b c", False),
+        ("check-c", "", "", False),
+        ("b", "", "a b undo-b undo-a", False),
+        ("c", "", "a b c undo-b undo-a", False),
+        ("a", "b", "a undo-a", False),
+        ("b", "a", "a b", True),
+        ("c", "a", "a b c", False),
+        ("b undo-b", "", "a b undo-b", True),
+    ],
+)
+def test_a_failure_is_undone_or_must_be_repeated(home, failing, irreversible, steps, must_repeat):
+    ran, message = run(home, failing, irreversible=irreversible)
+    assert (ran, bool(message)) == (steps, bool(failing))
+    assert ("mk8s again" in message, bool(journal.unfinished(home))) == (must_repeat, must_repeat)
+
+
+def test_ctrl_c_is_undone(home):
+    assert run(home, "b", error=KeyboardInterrupt)[0] == "a b undo-b undo-a"
+
+
+def test_only_a_repetition_that_succeeds_ends_an_unfinished_operation(home):
+    run(home, "b", irreversible="a")
+    assert run(home, dry_run=True) == ("", "")
+    run(home, "a")
+    [problem] = journal.unfinished(home)
+    assert problem.endswith("phase b; unless it still runs, repeat it: mk8s again")
+    run(home)
+    assert not journal.unfinished(home)
+
+
+def pod(name, container, *, ready=True, node="node-1", policy="Always"):
+    owner = {"kind": "ReplicaSet", "name": "web", "controller": True}
+    return {
+        "metadata": {"name": name, "namespace": "default", "ownerReferences": [owner]},
+        "spec": {"nodeName": node, "restartPolicy": policy},
+        "status": {
+            "conditions": [{"type": "Ready", "status": str(ready)}],
+            "containerStatuses": [{"containerID": container, "state": {"running": {"startedAt": "then"}}}],
+        },
+    }
+
+
+@pytest.mark.parametrize(
+    ("after", "is_missing"),
+    [
+        ([pod("a", "3"), pod("replacement", "4")], False),
+        ([pod("a", "3")], False),  # scaled down
+        ([pod("a", "3"), pod("b", "2")], True),  # the status from before the restart
+        ([pod("a", "3"), pod("b", "4", ready=False)], True),
+        ([pod("a", "3"), pod("unscheduled", "", ready=False, node=None)], True),
+    ],
+)
+def test_a_workload_has_returned_with_as_many_newly_ready_pods(after, is_missing):
+    unverified = [pod("remote", "8", node="other"), pod("job", "9", policy="Never")]
+    before = verify.baseline([pod("a", "1"), pod("b", "2"), *unverified], ["node-1"])
+    assert before["ready"] == {"replicaset/web -n default": 2}
+    assert bool(verify.missing(before, after, ["node-1"])) == is_missing
