@@ -94,8 +94,13 @@ class Native(Owner):
         (self.folder / "keys.json").write_text(encryption(*keys))
 
     def add_flag(self, name, value):
-        self.flags["apiserver"][name] = value
-        self.configure(check=False)
+        """``up`` refuses a flag whose file is missing, so the file goes missing afterwards."""
+        file = self.folder / value.removeprefix("/")
+        file.write_text("token,user,1\n")
+        self.flags["apiserver"][name] = str(file)
+        self.configure(check=True)
+        file.unlink()
+        self.mk8s("kill", "apiserver-0")
 
     def remove_flag(self, name, value):
         del self.flags["apiserver"][name]

@@ -178,12 +178,11 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
 def resume(home: Home, progress: Progress, timeout: float) -> None:
     """Like :func:`start`, but a control plane also applies and publishes the files that were edited on it."""
     spec = Spec.load(home)
-    may_have_edits = joined.is_control_plane(spec) and bool(spec.settings.get("flags"))
-    if may_have_edits:
-        _apply_files(home, spec, progress, is_requested=False)
-    start(home, spec, progress, timeout)
-    if may_have_edits:
+    if joined.is_control_plane(spec) and spec.settings.get("flags"):
+        _start_with_settings(home, spec, progress, timeout, is_requested=False)
         settingssync.publish(spec, home, progress)
+    else:
+        start(home, spec, progress, timeout)
 
 
 def launch(home: Home, spec: Spec, progress: Progress, *, adopt_running: bool = False) -> None:
@@ -225,16 +224,19 @@ def reconfigure(home: Home, spec: Spec, options: UpOptions, progress: Progress) 
     spec.settings.update(cast("Settings", requested))
     timeout = options.timeout or STALL_TIMEOUT
     settingssync.prepare(spec, home, progress, timeout)
-    _apply_files(home, spec, progress, is_requested=True)
-    start(home, spec, progress, timeout)
+    _start_with_settings(home, spec, progress, timeout, is_requested=True)
     settingssync.publish(spec, home, progress, confirm="flags" in requested)
 
 
-def _apply_files(home: Home, spec: Spec, progress: Progress, *, is_requested: bool) -> None:
-    edited = _reconfiguration.check(spec, Spec.load(home), home, progress, is_requested=is_requested)
-    _reconfiguration.stop_readers(edited, home, progress)
-    if edited or is_requested:
-        spec.save(home)
+def _start_with_settings(home: Home, spec: Spec, progress: Progress, timeout: float, *, is_requested: bool) -> None:
+    stored = Spec.load(home)
+
+    def save_and_start() -> None:
+        if spec != stored:
+            spec.save(home)
+        start(home, spec, progress, timeout)
+
+    _reconfiguration.apply(spec, stored, home, progress, save_and_start, is_requested=is_requested)
 
 
 def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:

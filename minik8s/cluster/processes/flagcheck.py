@@ -1,4 +1,4 @@
-"""Validates flags before a component gets them, by running it with them and ``--help``."""
+"""Validates flags before a component gets them, by running it with them and ``--help``, or its ``_validate``."""
 
 import re
 import subprocess
@@ -7,7 +7,9 @@ from difflib import get_close_matches
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.overrides import MODULES
+from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
+from minik8s.componentbase.host import programs
 from minik8s.componentbase.upstream import Setting, Unsupported, unimplemented_flags
 
 _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
@@ -41,6 +43,15 @@ def check(flag_sets: FlagSets, droppable: set[str], notes: list[str]) -> None:
                 raise _unknown_flag(component, name, known[component])
             del flags[name]
             notes.append(f"--{name} of {component} has no effect: it has no such flag here")
+
+
+def validate(process: Process) -> None:
+    """Raise ClusterError if one of our components could not start with its planned flags and the files they name."""
+    command = [sys.executable, "-P", "-m", f"{process.module}._validate", *process.flags]
+    result = programs.run(command, env=control.environment(), timeout=None)
+    if result.code:
+        reason = result.last_error.rpartition(": error: ")[2]
+        raise ClusterError(f"{process.name} could not start with these settings, so nothing was changed: {reason}")
 
 
 def _check_unimplemented(

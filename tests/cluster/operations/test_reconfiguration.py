@@ -10,6 +10,7 @@ from minik8s.apiserver.encryption import _offline, configuration
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import _reconfiguration, repair
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.operations.stopped import KEY, VALUE, stopped_cluster
 
@@ -61,3 +62,31 @@ def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_
     assert _reconfiguration.check(spec, stored, home, QUIET, is_requested=False) == {flag}
     with pytest.raises(ClusterError, match="cannot decrypt the snapshot's copy"):
         repair.restore_snapshot(home, {KEY: keys.seal(VALUE, KEY.encode())}, [], QUIET)
+
+
+@pytest.mark.parametrize(
+    ("component", "flags", "content", "error"),
+    [
+        (
+            "apiserver",
+            "--audit-log-path=- --audit-policy-file=FILE",
+            "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metdata}]}",
+            "Metdata",
+        ),
+        ("scheduler", "--config=FILE", "{kind: KubeSchedulerConfigurashun}", "KubeSchedulerConfigurashun"),
+        ("controllers", "--controllers=deploymnt", "", "deploymnt"),
+        ("kubelet", "--config=FILE", "{max-pods: many}", "many"),
+        ("proxy", "--config=FILE", "{no-such-flag: 1}", "no-such-flag"),
+        ("etcd", "--election-timeout=1", "", "election"),
+    ],
+)
+def test_a_component_refuses_its_flags_and_files_without_being_started(tmp_path, component, flags, content, error):
+    home = Home("demo", tmp_path)
+    stored = Spec("demo", bridged=False)
+    stored.ports = stored.preferred_ports()
+    (tmp_path / "file").write_text(content)
+    spec = copy.deepcopy(stored)
+    spec.settings["flags"] = {component: flags.replace("FILE", str(tmp_path / "file")).split()}
+    with pytest.raises(ClusterError, match=f"^{component}.* nothing was changed: .*{error}"):
+        _reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
+    assert not home.path.exists()

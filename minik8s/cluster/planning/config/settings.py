@@ -73,9 +73,13 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
 def _replaced_flags(config: Cluster) -> list[str]:
     """Return the flags that kubeadm patches set. As with kubeadm, they replace a list instead of adding to it.
 
-    NodeRestriction stays among the admission plugins, because other machines may join the cluster.
+    NodeRestriction stays among the admission plugins, because other machines may join the cluster. A list of
+    authorization modes that names Node or RBAC is complete too; any other follows those two.
     """
     patched = {flag for flags in config.flags.values() for flag in flags if flag in config.foreign}
+    modes = config.flags.get("apiserver", {}).get("authorization-mode", "").split(",")
+    if not {"Node", "RBAC"}.isdisjoint(modes):
+        patched.add("authorization-mode")
     return sorted(patched & _LIST_FLAGS)
 
 

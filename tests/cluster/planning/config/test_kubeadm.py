@@ -80,6 +80,13 @@ def test_patch_replaces_a_default_that_a_repeated_flag_would_add_to(tmp_path, up
         assert [flag for flag in flags if flag.startswith(f"--{name}=")] == [f"--{name}={value}"]
 
 
+@pytest.mark.parametrize(("value", "modes"), [("RBAC,Node", "RBAC,Node"), ("Webhook", "Node,RBAC,Webhook")])
+def test_authorization_modes_that_name_a_default_are_the_whole_list(tmp_path, value, modes):
+    text = json.dumps({"flags": {"apiserver": {"authorization-mode": value}}})
+    flags = planned(settings_of(tmp_path, text), bridged=True)["apiserver-0"]
+    assert ",".join(flag.partition("=")[2] for flag in flags if flag.startswith("--authorization-mode=")) == modes
+
+
 @pytest.mark.parametrize(("second", "is_refused"), [("127.0.0.3", False), ("127.0.0.2", True), ("0.0.0.0", True)])
 def test_one_host_port_may_be_mapped_on_several_addresses(tmp_path, second, is_refused):
     mappings = [{"containerPort": 80, "hostPort": 8080, "listenAddress": address} for address in ("127.0.0.2", second)]

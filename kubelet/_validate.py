@@ -1,0 +1,6 @@
+"""Exits with an error if the kubelet could not start with these flags and their files. It starts nothing."""
+
+from minik8s.kubelet import options
+
+if __name__ == "__main__":
+    options.read()
