@@ -74,7 +74,7 @@ async def _show_service(
     elif outcome is Outcome.REPLIED:
         progress.done(f"service {name} answers at {_url(address, port)}")
     elif outcome is Outcome.REFUSED:
-        progress.note(f"service {name} does not answer yet at {_url(address, port)}: see mk8s get pods")
+        progress.note(f"service {name} does not answer yet on port {port}: see mk8s get pods")
     else:
         progress.done(f"service {name} accepts connections at {address}:{port}, and sends no reply to HTTP")
 
@@ -85,7 +85,7 @@ async def _await_answer(result: "Result", address: str, port: int, deadline: Dea
     if is_routed and (stranger := stranger_at(result.spec, result.home, address, port)):
         return Outcome.REFUSED, stranger  # a request would go to another machine
     outcome = await wait_for_port(address, port, deadline)
-    return outcome, "" if outcome is Outcome.REFUSED else stranger_at(result.spec, result.home, address, port)
+    return outcome, stranger_at(result.spec, result.home, address, port)
 
 
 async def _service_address(

@@ -108,8 +108,6 @@ def _own_user(cidr: str, spec: Spec, options: UpOptions) -> str:
     ranges = {}
     if options.subnet:
         ranges[options.subnet] = "--subnet"
-    if spec.rootless:
-        ranges[spec.subnet] = "the subnet"
     if spec.has_custom_pod_subnet or not spec.bridged:
         ranges[spec.cluster_cidr] = "the pod range"
     if spec.uses_compose:

@@ -10,7 +10,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, machine_lock
-from minik8s.cluster.state.spec import LOAD_BALANCER, Spec, others
+from minik8s.cluster.state.spec import LOAD_BALANCER, SLOTS, Spec, others
 
 _PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15")
 _EXAMPLE = "172.30.0.0/16"
@@ -33,6 +33,8 @@ def allocate_network(
         stored_addresses = _addresses_in_store(spec)
         if has_host_bridge:
             _allocate_subnet(spec, home, neighbours, running, options, progress)
+        elif spec.rootless and not home.exists():
+            _choose_private_subnet(spec, progress)
         if spec.has_custom_pod_subnet and not running:
             podsubnet.check_free(spec, str(home.path))
         taken = reservations.ports(supervisor_pid) | {port for other in neighbours for port in other.ports.values()}
@@ -125,6 +127,28 @@ def _allocate_subnet(
     if spec.slot != unreserved[0] and (user := ipv6_users.get(unreserved[0], "")):
         usual = ipv6.subnet(replace(spec, slot=unreserved[0]))
         progress.note(f"subnet {usual} is in use by {user}: this cluster gets {ipv6.subnet(spec)}")
+
+
+def _choose_private_subnet(spec: Spec, progress: Progress) -> None:
+    """Give a new rootless cluster a subnet that hides none of the machine's networks from its pods, if there is one."""
+    routes = overlaps.machine_routes(4)
+    ipv6_users = _ipv6_users(spec, list(range(SLOTS))) if spec.dual else {}
+
+    def subnet_of(slot: int) -> str:
+        return replace(spec, slot=slot).subnet
+
+    def user_of(slot: int) -> str:
+        subnet = subnet_of(slot)
+        return network.clash(subnet, routes) or overlaps.nameserver_in(subnet) or ipv6_users.get(slot, "")
+
+    own = [IPv4Network(cidr) for cidr in (spec.service_cidr, *spec.networks[1:])]
+    possible = [slot for slot in range(SLOTS) if not any(map(IPv4Network(subnet_of(slot)).overlaps, own))]
+    if not possible:
+        raise ClusterError("the pod and Service ranges leave the nodes no subnet from 10.64.0.0/16 to 10.95.0.0/16")
+    usual = possible[0]
+    spec.slot = next((slot for slot in possible if not user_of(slot)), usual)
+    if spec.slot != usual:
+        progress.note(f"subnet {subnet_of(usual)} is in use by {user_of(usual)}: this cluster gets {spec.subnet}")
 
 
 def _ipv6_users(spec: Spec, slots: list[int]) -> dict[int, str]:

@@ -36,4 +36,4 @@ def test_up_reports_a_service_that_does_not_respond(
     manifests.read(paths)  # as applying them does
     readiness.wait_and_show(paths, Result(home, Spec.load(home), False), Progress(), 0.2)
     out, err = capfd.readouterr()
-    assert "service nobody-behind-it does not answer yet at http://" in out + err
+    assert "service nobody-behind-it does not answer yet on port " in out + err

@@ -69,7 +69,6 @@ def test_nothing_in_the_plan_or_the_filter_keeps_the_default_range(tmp_path):
         ("fd77::/112", {}, "needs networking.ipFamily: dual"),
         (CHOSEN, {"subnet": "172.20.0.0/16"}, "overlaps --subnet"),
         (CHOSEN, {"settings": {"pod-subnet": "172.20.0.0/16"}}, "overlaps the pod range"),
-        ("10.64.0.0/20", {"rootless": True}, "overlaps the subnet"),
         ("10.96.0.0/12", COMPOSE, "overlaps the containers' network"),
         ("10.1.0.0/26", COMPOSE, "at least a /24"),
     ],

@@ -180,7 +180,7 @@ def can_renumber(spec: Spec) -> bool:
 
 
 def restart_command(spec: Spec) -> str:
-    return f"mk8s down --name {spec.name} && mk8s up --name {spec.name}"
+    return f"mk8s down --name {spec.name} --keep-boot && mk8s up --name {spec.name}"
 
 
 def recover_subnets(spec: Spec) -> None:

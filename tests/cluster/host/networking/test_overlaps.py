@@ -90,6 +90,15 @@ def test_subnet_gives_way_to_a_chosen_service_range(home):
     assert create(home, service_cidr="10.64.0.0/15")[0].subnet == "10.66.0.0/16"
 
 
+def test_rootless_cluster_hides_neither_a_network_nor_its_service_range(home):
+    shell("ip route add 10.65.4.0/22 dev tun0")
+    output = io.StringIO()
+    spec = Spec(home.name, rootless=True, settings={"service-subnet": "10.64.0.0/20"})
+    _allocation._choose_private_subnet(spec, Progress(output))
+    assert "10.65.4.0/22 on tun0: this cluster gets 10.66.0.0/16" in output.getvalue()
+    assert overlaps.problems(spec) == []
+
+
 def test_when_a_vpn_has_all_subnets_the_suggested_one_is_free(home):
     shell("ip route add 10.0.0.0/8 dev tun0 && ip route add 172.30.1.0/24 dev tun0")
     with pytest.raises(ClusterError) as raised:
@@ -98,7 +107,7 @@ def test_when_a_vpn_has_all_subnets_the_suggested_one_is_free(home):
     assert overlaps.problems(spec) == []
 
 
-def test_later_overlap_of_each_range_is_named_and_its_remedy_works(home):
+def test_later_overlap_of_each_range_is_named(home):
     spec, _ = create(home, {"pod-subnet": "10.200.0.0/16"})
     shell(f"{VPN_RULE}; for net in 64 96 200; do ip route add 10.$net.9.0/24 dev tun0 table 52; done")
     services, pods, subnet = overlaps.problems(spec)
