@@ -22,6 +22,7 @@ _USAGE = """
 """
 
 _NAME = "--name=None: name of the cluster (default: the running one)\n"
+_LIST_PHASES = "--dry-run=false: run the checks and list the phases, without changing the cluster\n"
 #: The flags that ``up`` and ``with`` share.
 CLUSTER = """
     --nodes=None <N>: number of nodes (default: 1; 0: control plane only)
@@ -201,7 +202,8 @@ machine's own address; needs --listen
         description="Restore all API objects from a snapshot, also into a stopped or damaged cluster. Deleted pods "
         "start again shortly; volume contents are not restored.",
         argument=_SNAPSHOT,
-        flags=f"{_NAME}--key=[]: restore only this key of the store, such as that of a corrupt object; may be repeated",
+        flags=f"{_NAME}{_LIST_PHASES}--key=[]: restore only this key of the store, such as that of a corrupt object; "
+        "may be repeated",
     ),
     Command(
         "snapshot ls",
@@ -233,8 +235,9 @@ machine's own address; needs --listen
         "Make a cluster from a backup",
         description="Make a stopped cluster from a file that mk8s backup save wrote.",
         argument="file='' <FILE>: the backup",
-        flags="""
+        flags=f"""
         --name=None: name of the cluster to make (default: that of the saved one)
+        {_LIST_PHASES}
         --replace=false: stop a cluster of that name, and move it aside
         """,
     ),
@@ -284,7 +287,7 @@ machine's own address; needs --listen
         "Replace all CAs and the service-account key after a leak",
         description="Replace all CAs and the service-account key, which ends every certificate and token. The cluster "
         "restarts with its objects and volumes, and its other machines must join again.",
-        flags=_NAME,
+        flags=_NAME + _LIST_PHASES,
     ),
     Command("node", "", "Add, remove or log in to nodes on this machine"),
     Command(

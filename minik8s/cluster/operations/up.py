@@ -15,7 +15,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
@@ -172,22 +172,30 @@ def _run(provider: Provider, startup: Startup) -> Result:
     if sets_flags or shares_store or spec.settings.get("flags"):
         from minik8s.cluster.operations import _reconfiguration  # the default cluster does not need this import
 
-        edited = _reconfiguration.check(spec, startup.stored, home, startup.progress, is_requested=sets_flags)
-        _reconfiguration.stop_readers(edited, home, startup.progress)
+        launch = partial(_launch_and_wait, provider, startup, shares_store=shares_store)
+        _reconfiguration.apply(spec, startup.stored, home, startup.progress, launch, is_requested=sets_flags)
+    else:
+        _launch_and_wait(provider, startup, shares_store=False)
+    if shares_store:
+        settingssync.publish(spec, home, startup.progress, confirm=sets_flags)
+    return Result(home, startup.spec, startup.changed)
+
+
+def _launch_and_wait(provider: Provider, startup: Startup, *, shares_store: bool) -> None:
+    home = startup.home
     with _roll_back_on_failure(provider, startup), failure.explained(home), _watched(provider, startup) as watch:
         began = time.time()
         _launch(provider, startup)
         if shares_store:
-            settingssync.catch_up(spec, home)
+            from minik8s.cluster.operations import settingssync  # a cluster on one machine does not need this import
+
+            settingssync.catch_up(startup.spec, home)
         if startup.plan.processes:
             from minik8s.cluster.operations.readiness import await_usable  # slow, so after the processes have started
 
             running = startup.running_components
             timeout = startup.options.timeout
             await_usable(startup.spec, home, startup.plan, began, running, timeout, startup.progress, watch=watch())
-    if shares_store:
-        settingssync.publish(spec, home, startup.progress, confirm=sets_flags)
-    return Result(home, startup.spec, startup.changed)
 
 
 def start(
