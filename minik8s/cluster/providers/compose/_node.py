@@ -63,16 +63,17 @@ def _run(*command: str | os.PathLike[str]) -> None:
 
 def _reject_unassigned_addresses(kubelet_flags: list[str]) -> None:
     """Keep packets to unassigned pod and Service addresses from leaving this node by the engine's network."""
+    service_cidr = os.environ.get("SERVICE_CIDR", SERVICE_CIDR)
     with Rtnetlink() as netlink:
         for argument in kubelet_flags:
             flag, _, cidrs = argument.partition("=")
             if flag == "--cluster-cidr":
                 for cidr in cidrs.split(","):
                     edge.reject_unassigned(netlink, cidr)
-        uplinks = edge.uplinks(netlink, SERVICE_CIDR)
+        uplinks = edge.uplinks(netlink, service_cidr)
     for hook, link in itertools.product(("FORWARD", "OUTPUT"), uplinks):
         pattern = f"{link.rstrip(string.digits)}+"  # eth0 may come back as eth1 after a partition
-        _run("iptables", "-w", "-A", hook, "-o", pattern, "-d", SERVICE_CIDR, "-j", "REJECT")
+        _run("iptables", "-w", "-A", hook, "-o", pattern, "-d", service_cidr, "-j", "REJECT")
 
 
 def _rejoin(api: Any, node: dict[str, Any]) -> None:
@@ -84,6 +85,9 @@ def _rejoin(api: Any, node: dict[str, Any]) -> None:
     labels = node["Config"]["Labels"]
     for entry in services(api, node):
         service = entry["Labels"][SERVICE]
+        if "HostConfig" not in entry:  # Podman's list lacks it
+            name = api.version()["Components"][0]["Name"]
+            sys.exit(f"the node cannot start: Compose needs Docker, and this engine is {name}; use ./mk8s up instead")
         if entry["HostConfig"]["NetworkMode"] != f"container:{node['Id']}":
             if service == f"{labels[SERVICE]}-proxy":
                 raise OSError(f"{service} belongs to an earlier container of this node: run `docker compose up -d`")
