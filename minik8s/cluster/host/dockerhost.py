@@ -4,11 +4,15 @@ The order is ``DOCKER_HOST``, ``DOCKER_CONTEXT``, ``currentContext`` in ``$DOCKE
 socket. Upstream: docker/cli's ``cli/command/cli.go`` and ``cli/context/store``.
 """
 
+import contextlib
+import grp
 import hashlib
 import os
 import re
+import shlex
 import shutil
 import socket
+import stat
 from pathlib import Path
 from typing import Any
 
@@ -68,10 +72,8 @@ def resolve(explicit: str = "") -> str:
         try:
             probe.connect(endpoint.removeprefix("unix://"))
         except PermissionError:
-            raise ClusterError(
-                f"permission denied on the Docker engine at {where}: "
-                "use sudo, or run `sudo usermod -aG docker $USER` and log in again"
-            ) from None
+            remedy = _access_remedy(endpoint.removeprefix("unix://"))
+            raise ClusterError(f"permission denied on the Docker engine at {where}: {remedy}") from None
         except OSError as error:
             podman = f". For Podman: {_USE_PODMAN}" if shutil.which("podman") else ""
             raise ClusterError(
@@ -79,6 +81,16 @@ def resolve(explicit: str = "") -> str:
                 f"or leave out --runtime docker{podman}"
             ) from None
     return "" if endpoint == DEFAULT else endpoint
+
+
+def _access_remedy(path: str) -> str:
+    """Advise joining a group only if that is the socket's, may write to it, and is not root's."""
+    with contextlib.suppress(OSError, KeyError):
+        status = os.stat(path)
+        if status.st_gid and status.st_mode & stat.S_IWGRP and status.st_gid not in os.getgroups():
+            group = shlex.quote(grp.getgrgid(status.st_gid).gr_name)
+            return f"use sudo, or run `sudo usermod -aG {group} $USER` and log in again"
+    return "use sudo"
 
 
 def check(explicit: str = "") -> None:

@@ -214,7 +214,8 @@ def _mount_layer(name: str, layer: str) -> None:
         if error.errno == errno.ENODEV:
             raise OSError(error.errno, "the kernel has no overlayfs (try: modprobe overlay)") from None
         if error.errno in (errno.EINVAL, errno.EPERM):
-            reason = f"overlayfs cannot put a writable layer on /{name}: MK8S_HOME must be on ext4, XFS or Btrfs"
+            reason = f"overlayfs cannot put a writable layer on /{name} ({os.strerror(error.errno)}); dmesg may"
+            reason += " say why. It needs MK8S_HOME on a file system such as ext4, XFS or Btrfs"
             if not has_root():
                 reason += f"; without root it also needs Linux 5.11, and that nothing is mounted below /{name}"
             raise OSError(error.errno, reason) from None

@@ -101,6 +101,16 @@ async def _get(client: Client, path: str) -> Any:
         return await client.json("GET", path)
 
 
+def _cluster_flag(provider: Provider) -> str:
+    """Return the flag that keeps an advised kubectl command from going wherever KUBECONFIG points."""
+    return f" --cluster-name {provider.home.name}" if provider.home.exists() else ""
+
+
+def unknown_cause(provider: Provider, component: str) -> str:
+    """Return what stands in the place of advice that the evidence does not imply."""
+    return f"no more is known of the cause; see the log: mk8s logs component/{component}{_cluster_flag(provider)}"
+
+
 def last_lines(provider: Provider, component: str, count: int) -> list[str]:
     """Return up to ``count`` distinct lines from the end of a component's log, without the frames of tracebacks."""
     if component not in provider.logged():
@@ -175,13 +185,29 @@ async def _try_lease(admin: Client, caller: _Caller, provider: Provider) -> Lock
         if is_race:
             return None
         cause = f"{caller.component} cannot renew its Lease: {error.message}"
-        if lockout := await _by_admission(admin, cause, error):
+        if lockout := await _by_admission(admin, cause, error, _cluster_flag(provider)):
             return lockout
-        if error.code == 403:
+        is_forbidden = error.code == 403
+        if is_forbidden and not await _is_authorized(admin, caller):
             return _forbidden(caller.component, error.message, provider)
-        remedy = f"see the API server's log, and: mk8s status --name {provider.home.name}"
-        return Lockout(STORE, cause, remedy, is_definite=False)
+        remedy = unknown_cause(provider, "apiserver-0")
+        return Lockout(ADMISSION if is_forbidden else STORE, cause, remedy, is_definite=is_forbidden)
     return None
+
+
+async def _is_authorized(admin: Client, caller: _Caller) -> bool:
+    """Return whether a component's roles let it renew its Lease. Admission, such as a quota, answers 403 too."""
+    reviews = admin.resource("authorization.k8s.io/v1", "subjectaccessreviews")
+    lease = {"group": "coordination.k8s.io", "resource": "leases", "namespace": caller.namespace, "name": caller.lease}
+    for verb in ("get", "update", "create"):
+        spec = {"user": caller.user, "groups": list(caller.groups), "resourceAttributes": {**lease, "verb": verb}}
+        try:
+            review = await reviews.create({"spec": spec})
+        except ApiError:  # nothing shows that a role is at fault
+            return True
+        if not review["status"]["allowed"]:
+            return False
+    return True
 
 
 async def _renew_as_dry_run(client: Client, caller: _Caller) -> None:
@@ -226,7 +252,7 @@ def _forbidden(component: str, reason: str, provider: Provider) -> Lockout:
     return Lockout(AUTHORIZATION, f"{component} has lost its rights: {reason}", remedy)
 
 
-async def _by_admission(client: Client, cause: str, error: ApiError) -> Lockout | None:
+async def _by_admission(client: Client, cause: str, error: ApiError, flag: str) -> Lockout | None:
     """Return the lockout by the webhook or policy binding that a refusal names; None if it names none.
 
     A Status has no field for it, but every such refusal quotes the name. Admission never stops their deletion.
@@ -235,14 +261,15 @@ async def _by_admission(client: Client, cause: str, error: ApiError) -> Lockout 
         for configuration in await _listed(client, kind):
             for webhook in configuration.get("webhooks") or ():
                 if f'"{webhook["name"]}"' in error.message:
-                    remedy = f"repair that webhook, or remove it: mk8s delete {kind} {_name(configuration)}"
+                    remedy = f"repair that webhook, or remove it: mk8s delete {kind} {_name(configuration)}{flag}"
                     may_be_starting = error.code >= 500 and await _has_pods(client, webhook["clientConfig"])
                     return Lockout(ADMISSION, cause, remedy, is_definite=not may_be_starting)
     for kind in ("validatingadmissionpolicybinding", "mutatingadmissionpolicybinding"):
         for binding in await _listed(client, kind):
             names = (_name(binding), binding["spec"]["policyName"])
             if all(f"'{name}'" in error.message for name in names):
-                return Lockout(ADMISSION, cause, f"correct that policy, or unbind it: mk8s delete {kind} {names[0]}")
+                remedy = f"correct that policy, or unbind it: mk8s delete {kind} {names[0]}{flag}"
+                return Lockout(ADMISSION, cause, remedy)
     return None
 
 

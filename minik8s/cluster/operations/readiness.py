@@ -10,7 +10,9 @@ from typing import Any
 from minik8s.apimachinery.hollow import LABEL
 from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
+from minik8s.cluster.host import remedies
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.operations import _crashes
 from minik8s.cluster.operations._storewatch import StoreWatch
 from minik8s.cluster.operations.startwatch import StartWatch, _race
 from minik8s.cluster.planning.parts import Plan, Process
@@ -118,7 +120,7 @@ def _report_nodes(spec: Spec, nodes: list[dict[str, Any]], progress: Progress) -
         progress.done(f"{subject} registered")
         progress.note(f"a node is NotReady until a network plugin runs on it: install one for {spec.cluster_cidr}")
         if not any(os.path.exists(f"{directory}/portmap") for directory in _REFERENCE_PLUGINS):
-            progress.note("most need the CNI reference plugins: sudo apt-get install containernetworking-plugins")
+            progress.note(f"most need the CNI reference plugins: {remedies.install('containernetworking-plugins')}")
     elif count:
         progress.done(f"{subject} Ready")
 
@@ -231,9 +233,11 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> Non
             if restarts > 1 and await store.is_dispensable(name):
                 continue
             if restarts >= _MAX_RESTARTS:
+                tail = failure.log_tail(home, name)
+                advice = _crashes.advice(provider_of(home), name, tail.splitlines()[-1])
                 raise ClusterError(
                     f"{name} keeps crashing (it {record.last_exit}); its log, {home.log(name)}, ends with:\n"
-                    f"{failure.log_tail(home, name)}\n{provider_of(home).flag_advice(name)}"
+                    f"{tail}\n{advice}"
                 )
         if not control.guard_alive(home) and not control.supervisor_alive(home):
             raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")

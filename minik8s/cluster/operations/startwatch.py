@@ -11,7 +11,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import lockouts
+from minik8s.cluster.operations import _crashes, lockouts
 from minik8s.cluster.operations.lockouts import Lockout, last_lines
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN, Provider
@@ -153,7 +153,8 @@ class StartWatch:
             return damage
         lines = last_lines(self._provider, component, _LOG_LINES) or ["(nothing)"]
         log = "".join(f"\n  {line}" for line in lines)
-        return f"{component} keeps crashing; its log ends with:{log}\n{self._provider.flag_advice(component)}"
+        advice = _crashes.advice(self._provider, component, lines[-1])
+        return f"{component} keeps crashing; its log ends with:{log}\n{advice}"
 
     def _damage(self) -> str:
         from minik8s.cluster.operations import repair

@@ -1,13 +1,15 @@
 """``mk8s status``: every process with its pid, port, health and memory, and the nodes as the API server sees them."""
 
 import asyncio
+import os
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import hollow
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.machines import adoption, storepeers
-from minik8s.cluster.operations import _machines, faults, lockouts, stalecode
+from minik8s.cluster.operations import _crashes, _machines, faults, lockouts, stalecode
 from minik8s.cluster.operations.readiness import is_ready
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
@@ -17,6 +19,7 @@ from minik8s.cluster.providers.interface import Provider, Row
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.selection import CLONE_VARIABLE
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -78,7 +81,16 @@ def status(name: str) -> Status:
 
 def status_of(home: Home) -> Status:
     """Like :func:`status`, for a cluster in any folder."""
-    return provider_of(home).in_network(lambda: asyncio.run(collect(home)))
+    provider = provider_of(home)
+    report = provider.in_network(lambda: asyncio.run(collect(home)))
+    report.warnings += network_overlaps(provider)
+    return report
+
+
+def network_overlaps(provider: Provider) -> list[str]:
+    """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
+    is_in_container = CLONE_VARIABLE in os.environ
+    return [] if is_in_container else overlaps.problems(provider.spec)
 
 
 async def collect(home: Home) -> Status:
@@ -122,7 +134,7 @@ def _crash_loops(provider: Provider, report: Status) -> list[str]:
         if is_crashing and row.health != "ok":
             for line in lockouts.last_lines(provider, row.name, 1):
                 cause = f"{row.name} has exited {row.restarts} times; its log ends with: {line}"
-                problems.append(f"{cause}\n  {provider.flag_advice(row.name)}")
+                problems.append(f"{cause}\n  {_crashes.advice(provider, row.name, line)}")
     return problems
 
 
@@ -141,9 +153,8 @@ async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
         report.problems.append(f"cannot list the machines: {str(error) or type(error).__name__}")
     for machine in report.machines:
         if machine.role == _machines.CONTROL_PLANE and not machine.ready:
-            report.problems.append(
-                f"control plane {machine.name} is not ready; if it is lost for good: mk8s node remove {machine.name}"
-            )
+            removal = f"mk8s node remove {machine.name} --name {home.name}"
+            report.problems.append(f"control plane {machine.name} is not ready; if it is lost for good: {removal}")
 
 
 def _damaged_members(home: Home, rows: list[Row]) -> list[str]:

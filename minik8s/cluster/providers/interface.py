@@ -17,6 +17,7 @@ from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
     from minik8s.cluster.deadline import Deadline
+    from minik8s.cluster.host.hostchecks import Finding
     from minik8s.kubeclient import Client
 
 _T = TypeVar("_T")
@@ -79,6 +80,8 @@ class Startup:
     #: Whether components were started, so that their logs may explain a failure.
     launched: bool = False
     changed: bool = True
+    #: The host checks that failed, by name.
+    findings: "dict[str, Finding]" = field(default_factory=dict)
 
 
 class Foreground(Protocol):
@@ -156,6 +159,10 @@ class Provider(ABC):
     def repair_advice(self) -> str:
         """Return the lines that end the error of a failed resume, if the cluster must run on to be repaired."""
         return ""
+
+    def editable_flags(self, component: str) -> list[str]:
+        """Return the arguments that the user may have given a component, in the place of :meth:`flag_advice`."""
+        return [flag for flags in self.spec.settings.get("flags", {}).values() for flag in flags]
 
     def flag_advice(self, component: str) -> str:
         """Say where the user corrects a component's flags."""

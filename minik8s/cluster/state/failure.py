@@ -50,5 +50,5 @@ def log_tail(home: Home, process: str, lines: int = 8) -> str:
     except OSError:
         text = ""
     messages = [line for line in text.splitlines() if line and not line.startswith(_TRACEBACK_PREFIXES)]
-    distinct = list(dict.fromkeys(messages[-lines:]))
+    distinct = list(dict.fromkeys(reversed(messages[-lines:])))[::-1]  # the last line stays last
     return "\n".join(f"  {line}" for line in distinct or ["(nothing)"])

@@ -28,7 +28,8 @@ def store(tmp_path):
 
 
 def provider_of(server):
-    return SimpleNamespace(kubeconfig=server.kubeconfig, spec=Spec("demo", nodes=0), home=SimpleNamespace(name="demo"))
+    home = SimpleNamespace(name="demo", exists=lambda: True)
+    return SimpleNamespace(kubeconfig=server.kubeconfig, spec=Spec("demo", nodes=0), home=home)
 
 
 async def test_a_webhook_whose_pods_may_still_start_is_not_definite(store, pki, tmp_path):  # noqa: F811
@@ -45,7 +46,7 @@ async def test_a_webhook_whose_pods_may_still_start_is_not_definite(store, pki, 
             await configurations.create({"metadata": metadata, "webhooks": [webhook]})
             [lockout] = await eventually_async(lambda: lockouts.find(provider_of(server)), "a lockout")
             assert lockout.is_definite
-            assert lockout.remedy.endswith("mk8s delete mutatingwebhookconfiguration engine")
+            assert lockout.remedy.endswith("mk8s delete mutatingwebhookconfiguration engine --cluster-name demo")
 
             service = {"selector": metadata["labels"], "ports": [{"port": 443}]}
             pod = {"containers": [{"name": "main", "image": "engine"}]}
@@ -57,11 +58,25 @@ async def test_a_webhook_whose_pods_may_still_start_is_not_definite(store, pki, 
         server.stop()
 
 
-async def test_one_deleted_controller_role_or_binding_is_named(store, pki, tmp_path):  # noqa: F811
+async def test_roles_are_blamed_only_if_one_is_missing(store, pki, tmp_path):  # noqa: F811
     server = ApiServer(tmp_path / "server", store, pki, "--authorization-mode=Node,RBAC")
     await asyncio.to_thread(server.start)
     try:
         async with Client(Config.load(str(server.kubeconfig))) as client:
+            quota = {"metadata": {"name": "none"}, "spec": {"hard": {"count/leases.coordination.k8s.io": "0"}}}
+            quotas = client.resource("v1", "resourcequotas")
+            quota = await quotas.create(quota, "kube-system")
+            quota["status"] = dict.fromkeys(("hard", "used"), quota["spec"]["hard"])  # as its controller would
+            await client.request("PUT", f"{quotas.path('kube-system', 'none')}/status", body=quota)
+            [lockout] = await eventually_async(lambda: lockouts.find(provider_of(server)), "a lockout")
+            assert "quota" in lockout.cause
+            assert lockout.remedy.startswith("no more is known of the cause")  # and not that a role is missing
+            await quotas.delete("none", "kube-system")
+
+            async def is_free():
+                return not await lockouts.find(provider_of(server))
+
+            await eventually_async(is_free, "no lockout")
             for kind, controller in (("ClusterRole", "job-controller"), ("ClusterRoleBinding", "cronjob-controller")):
                 name = f"system:controller:{controller}"
                 await client.resource("rbac.authorization.k8s.io/v1", f"{kind.lower()}s").delete(name)

@@ -21,11 +21,13 @@ def _without_lockouts(monkeypatch):
     monkeypatch.setattr(lockouts, "find", AsyncMock(return_value=[]))
 
 
-def watch(starts, state, health, starts_before=0):
+def watch(starts, state, health, starts_before=0, flags=()):
     provider = Mock(
         start_counts=lambda: {NAME: starts},
         states=lambda: {NAME: state},
         health=AsyncMock(return_value=[Row(NAME, 1, "", health, 0, starts, 0.0)]),
+        editable_flags=lambda _: flags,
+        flag_advice=lambda _: "correct it",
         logged=lambda: [NAME],
         log=lambda _, tail: [CAUSE.encode()],
     )
@@ -49,6 +51,19 @@ def test_a_component_that_is_starting_or_has_recovered_is_no_cause(starts, healt
 def test_a_timeout_names_a_component_that_has_just_been_restarted_again():
     error = watch(9, RUNNING, "refused", starts_before=9).explained(ClusterError("not ready"))
     assert str(error).startswith(f"not ready\n{NAME} keeps crashing; its log ends with:\n  {CAUSE}")
+
+
+@pytest.mark.parametrize(
+    ("flags", "advice"),
+    [
+        (["--v=2", "--token-auth-file=/missing.csv"], "that concerns --token-auth-file; correct it"),
+        (["--v=2", "--root-dir=/missing", "--kind=file"], "no more is known of the cause"),
+        ([], "no more is known of the cause"),
+    ],
+)
+def test_a_flag_is_blamed_only_if_the_log_names_it(flags, advice):
+    error = watch(9, RUNNING, "refused", flags=flags).explained(ClusterError("not ready"))
+    assert str(error).splitlines()[-1].startswith(advice)
 
 
 async def test_a_start_ends_although_a_look_loses_its_cancellation(monkeypatch):

@@ -4,6 +4,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.linux import xtables
 
 
 def check(spec: Spec, stored: Spec | None, netns_error: str, *, is_running: bool) -> None:
@@ -16,7 +17,7 @@ def check(spec: Spec, stored: Spec | None, netns_error: str, *, is_running: bool
     if netns_error:
         raise ClusterError(f"--layout kubeadm needs nodes with namespaces of their own, and {netns_error}")
     if not network.has_iptables():
-        raise ClusterError("--layout kubeadm needs iptables (Debian package iptables) on PATH, for kube-proxy")
+        raise ClusterError(f"--layout kubeadm needs iptables for kube-proxy, and {xtables.error()}: see mk8s doctor")
     if stored is None:
         return
     if plan.control_plane(spec) != plan.control_plane(stored):

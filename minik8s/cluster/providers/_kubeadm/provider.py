@@ -68,6 +68,12 @@ class KubeadmProvider(AddonPodsProvider):
         """Only a running node has a shell, from which to undo the change that keeps it from starting."""
         return checks.advice(self.spec)
 
+    def editable_flags(self, component: str) -> list[str]:
+        if component not in _STATIC_PODS:
+            return super().editable_flags(component)
+        node_files = filesystem.directory_of(self.home, control_plane(self.spec))
+        return staticpods.arguments(node_files, _STATIC_PODS[component])
+
     def flag_advice(self, component: str) -> str:
         if component not in _STATIC_PODS:
             return super().flag_advice(component)

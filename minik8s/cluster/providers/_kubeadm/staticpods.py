@@ -15,6 +15,7 @@ from minik8s.componentbase.formats import reader
 from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 
 PKI = "/etc/kubernetes/pki"
+_MANIFESTS = "layers/etc/upper/kubernetes/manifests"
 _ETCD_DATA = "/var/lib/etcd"
 #: The value of the priority class system-node-critical. No admission plugin fills it in for a static pod.
 _NODE_CRITICAL = 2_000_001_000
@@ -68,9 +69,18 @@ def probes(endpoint: Object, *, live: str = "/livez", started: str = "/readyz") 
     }
 
 
+def arguments(node_files: Path, name: str) -> list[str]:
+    """Return the command in a static pod's manifest, as the administrator has left it; none if that is unreadable."""
+    try:
+        container = reader.load_file(str(node_files / _MANIFESTS / f"{name}.yaml"))["spec"]["containers"][0]
+        return [str(word) for word in container["command"] + container.get("args", [])]
+    except (OSError, reader.ReadError, LookupError, TypeError, AttributeError):
+        return []
+
+
 def store_directory(node_files: Path) -> Path:
     """Return where on this machine the store has its data, by its manifest, which the administrator may change."""
-    manifest = node_files / "layers/etc/upper/kubernetes/manifests/etcd.yaml"
+    manifest = node_files / _MANIFESTS / "etcd.yaml"
     root = node_files.resolve() / "root"
     try:
         path = _data_host_path(reader.load_file(str(manifest))["spec"]) if manifest.exists() else _ETCD_DATA
