@@ -1,24 +1,27 @@
-"""``mk8s doctor``: runs the preflight checks of ``mk8s up`` without starting anything."""
+"""``mk8s doctor``: runs the preflight checks of ``mk8s up`` without starting a cluster, and probes running ones."""
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import shlex
 import sys
 import textwrap
 from typing import TYPE_CHECKING
 
+from minik8s.cli.local import _clusterprobe, _setup, sudo
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless
 from minik8s.cluster.operations import lockouts, orphans, up
-from minik8s.cluster.operations.status import status
+from minik8s.cluster.operations.status import network_overlaps, status
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import system
+from minik8s.componentbase.host import programs, system
+from minik8s.componentbase.linux import xtables
 from minik8s.componentbase.linux.privileges import has_root
 
 if TYPE_CHECKING:
@@ -26,7 +29,7 @@ if TYPE_CHECKING:
 
 
 def main(argv: list[str]) -> int:
-    """Print the host checks. Return 1 if ``up`` would refuse, a cluster cannot write, or ``--strict`` has warnings."""
+    """Print the host checks. Return 1 if ``up`` would refuse, a cluster is broken, or ``--strict`` has warnings."""
     options: DoctorOptions = parser_for("doctor").parse_args(argv)
     if options.apparmor_profile:
         print(remedies.apparmor_profile(), end="")
@@ -34,8 +37,13 @@ def main(argv: list[str]) -> int:
 
     try:
         if selection.CLONE_VARIABLE in os.environ:
+            if options.fix:
+                raise ClusterError("--fix cannot set the machine up from a container: run ./mk8s doctor in the clone")
             return _check_from_admin()
-        results = list(hostchecks.run(_host(options.runtime, options.container_runtime_endpoint)))
+        host = _host(options.runtime, options.container_runtime_endpoint)
+        if options.fix:
+            return _fix(host)
+        results = list(hostchecks.run(host))
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
@@ -51,24 +59,49 @@ def main(argv: list[str]) -> int:
             print(f"         {line}")
 
     _print_orphans()
-    has_lockouts = _print_lockouts()
+    has_broken_cluster = _check_clusters()
 
     findings = [finding for _, finding in results if finding]
+    if any(finding.commands for finding in findings):
+        print("\nto set this machine up: mk8s doctor --fix")
     has_chosen_runtime = options.runtime or options.container_runtime_endpoint
     fatal_checks = {name for name, finding in results if finding and finding.fatal}
     can_fall_back = not has_chosen_runtime and fatal_checks <= {"user namespaces"}
     if can_fall_back and up.needs_compose(up.UpOptions()):
         print("\nmk8s up will run the cluster in Docker here; the checks above are for a native cluster")
-        return int(has_lockouts or options.strict)
+        return int(has_broken_cluster or options.strict)
     fatal = bool(fatal_checks)
     if fatal:
         summary = "will not start a cluster"
     else:
         summary = "will run with less" if findings else "has all that it needs"
     print(f"\nmk8s up{'' if system.LINUX else ' --hollow-nodes 1'} {summary} here")
-    if has_lockouts:
-        print("a cluster that exists cannot write: see the errors above")
-    return int(fatal or has_lockouts or (options.strict and bool(findings)))
+    if has_broken_cluster:
+        print("a cluster that exists does not work: see the errors above")
+    return int(fatal or has_broken_cluster or (options.strict and bool(findings)))
+
+
+def _fix(host: hostchecks.Host) -> int:
+    """Offer the commands that set this machine up, and check again. Return 1 if they were needed and did not run."""
+    findings = hostchecks.findings(host)
+    if host.native and not host.spec.bridged and os.geteuid():  # include what is missing once namespaces are allowed
+        spec = dataclasses.replace(host.spec, bridged=True, rootless=True, iptables=xtables.installed())
+        findings += hostchecks.findings(host._replace(spec=spec))
+    if sudo.invoking_user() is not None:
+        _setup.say("This checks what root needs. For clusters of your own, run it without sudo.")
+    commands = list(dict.fromkeys(command for finding in findings for command in finding.commands))
+    if not commands:
+        remark = "; mk8s doctor shows what no command can fix here" if findings else ""
+        _setup.say(f"There is nothing to set up{remark}.")
+        return int(any(finding.fatal for finding in findings))
+    for line in dict.fromkeys(finding.lines()[0] for finding in findings if finding.commands):
+        print(textwrap.fill(line, 100, initial_indent="# ", subsequent_indent="#   "))
+    if not _setup.offer(commands, sys.stdout):
+        return 1
+    _setup.say("Done. A running cluster gains this after mk8s down and mk8s up. Checking again:\n")
+    # In a new process, because an AppArmor profile attaches only when its program is executed.
+    arguments = [argument for argument in sys.orig_argv[1:] if argument != "--fix"]
+    return programs.run_attached([sys.executable, *arguments]).code
 
 
 def _check_from_admin() -> int:
@@ -80,27 +113,33 @@ def _check_from_admin() -> int:
     print(f"{'ok' if report.healthy else 'error':9}cluster {report.cluster}")
     for problem in (*problems, *report.problems):
         print(textwrap.indent(problem, " " * 9))
+    works = report.healthy and _clusterprobe.prove(provider_of(Home(selection.COMPOSE)))
     print("\nthe machine was not checked, because this is a container of the cluster")
-    return int(not report.healthy)
+    return int(not works)
 
 
-def _print_lockouts() -> bool:
-    """Name this user's clusters that cannot write, and return whether there are any."""
+def _check_clusters() -> bool:
+    """Check that this user's clusters can write, and probe those that run. Return whether any is broken."""
     homes = {home.name: home for home in clusters()}
     if selection.clone_kubeconfig():
         homes.setdefault(selection.COMPOSE, Home(selection.COMPOSE))
-    has_lockouts = False
+    has_broken_cluster = False
     for name, home in homes.items():
         try:
-            problems = lockouts.problems(provider_of(home))
+            provider = provider_of(home)
+            problems = lockouts.problems(provider)
+            for overlap in network_overlaps(provider):
+                print(f"note     cluster {name}: {overlap}")
+            if not problems and provider.is_running():
+                has_broken_cluster |= not _clusterprobe.prove(provider)
         except (ClusterError, OSError) as error:
             print(f"note     cluster {name} was not checked: {error}")
             continue
         for problem in problems:
-            has_lockouts = True
+            has_broken_cluster = True
             print(f"error    cluster {name}")
             print(textwrap.indent(problem, " " * 9))
-    return has_lockouts
+    return has_broken_cluster
 
 
 def _print_orphans() -> None:

@@ -1,27 +1,37 @@
 """Preflight checks of the host, as one table that ``mk8s up`` and ``mk8s doctor`` both read.
 
-Each check reports a condition, the features that it disables, and the command that fixes it. Upstream: kubeadm's
-preflight checks. They run at every ``up``, so on a host that passes they only read a few files and start no process.
+A check performs the operation that the cluster needs, in a throw-away place. It reports what it saw, the features that
+are lost, and a fix only if what it saw implies one. Upstream: kubeadm's preflight checks.
+
+``up`` waits only for the checks that can refuse a start. It runs the others while the supervisor loads.
 """
 
 import os
+import pwd
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import dockerhost, remedies
+from minik8s.cluster.host import _trials, dockerhost, remedies, scope
 from minik8s.cluster.host.networking import firewall, network
+from minik8s.cluster.host.remedies import Command
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import disk
+from minik8s.cluster.state import home as homes
+from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import optional
-from minik8s.componentbase.linux import cgroups
+from minik8s.componentbase.host import diskspace, system
+from minik8s.componentbase.linux import cgroups, inotify, xtables
 from minik8s.componentbase.linux.privileges import has_root, other_users, outer_user
 from minik8s.componentbase.net import resolvconf
 
 _USER_NAMESPACES = "user namespaces"
-_RESTART = "then mk8s down and up"
+LINGERING = "lingering"
+_RESTART = "mk8s down && mk8s up, if a cluster is running"
+_UNKNOWN = "none, because the cause is unknown"
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
 
@@ -36,16 +46,23 @@ class Finding(NamedTuple):
     - ``lost`` says which features do not work as a result.
     - ``fix`` is the command or action that fixes it.
     - ``fatal`` makes ``up`` refuse to start.
+    - ``commands`` are what ``doctor --fix`` runs as root. They are the ``fix`` unless that is given.
+    - ``then`` is the step that follows the fix.
+    - ``brief`` stands for the finding in a plain user's one line of warning.
     """
 
     condition: str
     lost: str = ""
     fix: str = ""
     fatal: bool = False
+    commands: tuple[Command, ...] = ()
+    then: str = ""
+    brief: str = ""
 
     def lines(self) -> list[str]:
         first = f"{self.condition}: {self.lost}" if self.lost else self.condition
-        return [first, *(f"  fix: {self.fix}".splitlines() if self.fix else [])]
+        steps = {"fix": self.fix or remedies.shown(self.commands), "then": self.then}
+        return [first, *(line for label, step in steps.items() if step for line in f"  {label}: {step}".splitlines())]
 
 
 class Host(NamedTuple):
@@ -55,11 +72,13 @@ class Host(NamedTuple):
     - ``why_not`` is the reason why its nodes cannot have network namespaces, or empty if they can.
     - ``accept_less`` makes missing isolation a warning instead of an error. It is set if the user chose the runtime
       or the cluster already exists.
+    - ``home`` is the cluster's directory, if it has one yet.
     """
 
     spec: Spec
     why_not: str = ""
     accept_less: bool = False
+    home: Home | None = None
 
     @property
     def has_nodes(self) -> bool:
@@ -74,20 +93,26 @@ def _user_namespaces(host: Host) -> Finding | None:
     if host.spec.rootless or not (error := unshare_error()):
         return None
     lost = "no image from a registry runs, no volume can be mounted, and containers are plain processes"
+    brief = "containers are plain processes, without registry images or volumes"
     cause, fix = remedies.user_namespaces()
+    commands = _switch_commands()
     if not remedies.apparmor_restricts():
-        return Finding(f"user namespaces are not allowed ({cause or error})", lost, fix)
+        return Finding(f"user namespaces are not allowed ({cause or error})", lost, fix, commands=commands, brief=brief)
     fixes = [
         fix,
-        "or, for this Python only: mk8s doctor --apparmor-profile | sudo tee /etc/apparmor.d/minik8s"
-        " && sudo apparmor_parser -r /etc/apparmor.d/minik8s",
+        "or, for this Python only: mk8s doctor --fix (mk8s doctor --apparmor-profile prints its profile)",
         'or run as root: sudo env "PATH=$PATH" COMMAND',
     ]
     if os.access("/var/run/docker.sock", os.W_OK):
         fixes.append("or use Docker: --runtime docker")
     if not host.accept_less:
         fixes.append("or go without: --nodes 0 (API only), --runtime native (plain processes)")
-    return Finding(cause, lost, "\n       ".join(fixes), fatal=not host.accept_less)
+    commands += remedies.apparmor_installation()
+    return Finding(cause, lost, "\n       ".join(fixes), not host.accept_less, commands, brief=brief)
+
+
+def _switch_commands() -> tuple[Command, ...]:
+    return tuple(command for commands in remedies.user_namespace_switches().values() for command in commands)
 
 
 def unshare_error() -> str:
@@ -107,33 +132,39 @@ def _node_network(host: Host) -> Finding | None:
     if not host.why_not:
         return Finding("this cluster was created without node networks", lost, "mk8s down --purge && mk8s up")
     condition, _, _ = host.why_not.partition("; fix: ")
-    return Finding(condition, lost, f"{_node_network_fix(host)}, after mk8s down --purge if the cluster exists")
-
-
-def _node_network_fix(host: Host) -> str:
-    if has_root():
-        return remedies.install("iptables")
+    finding = Finding(condition, lost, then="mk8s down --purge && mk8s up, if the cluster exists")
+    if has_root():  # neither nf_tables nor iptables works
+        iptables = _unusable_iptables()
+        return finding._replace(fix=iptables.fix, commands=iptables.commands)
+    if host.spec.runtime == "docker" and os.geteuid():
+        return finding._replace(fix="sudo mk8s up --runtime docker")
     if os.geteuid() == 0:
-        return "start this container with --privileged"
-    if host.spec.runtime != "native":
-        return f"sudo mk8s up --runtime {host.spec.runtime}"
-    cause, fix = remedies.user_namespaces()
-    return fix if cause else "sudo mk8s up"
-
-
-def _root(host: Host) -> Finding | None:
-    return Finding("not root", host.spec.rootless_limitations, "sudo mk8s up") if host.spec.rootless else None
+        return finding._replace(fix="start this container with --privileged")
+    return finding._replace(fix=remedies.user_namespaces()[1], commands=_switch_commands())
 
 
 def _iptables(host: Host) -> Finding | None:
     lost = host.spec.iptables_limitations
     if not lost:
         return None
+    brief = "nftables replaces iptables, so NetworkPolicies are not enforced"
     if network.has_iptables():
-        return Finding("this cluster started without iptables", lost, "mk8s down && mk8s up")
-    if program := shutil.which("iptables-restore", path="/usr/sbin:/sbin"):
-        return Finding("iptables is not on PATH", lost, f'export PATH="$PATH:{Path(program).parent}", {_RESTART}')
-    return Finding("iptables is missing", lost, f"{remedies.install('iptables')}, {_RESTART}")
+        return Finding("this cluster started without iptables", lost, "mk8s down && mk8s up", brief=brief)
+    finding = _unusable_iptables()
+    return finding._replace(condition=f"{finding.condition}, so up uses nftables", lost=lost, brief=brief)
+
+
+def _unusable_iptables() -> Finding:
+    if not xtables.installed():
+        if program := shutil.which("iptables-restore", path="/usr/sbin:/sbin"):
+            return Finding("iptables is not on PATH", fix=f'export PATH="$PATH:{Path(program).parent}"', then=_RESTART)
+        commands = remedies.installation("iptables")
+        return Finding("iptables is missing", fix=remedies.install("iptables"), commands=commands, then=_RESTART)
+    if remedies.kernel_was_replaced():
+        return Finding(xtables.error(), fix="reboot, because an update has removed the running kernel's modules")
+    if commands := remedies.xtables_modules():
+        return Finding(xtables.error(), commands=commands, then=_RESTART)
+    return Finding(xtables.error(), fix=_UNKNOWN)
 
 
 def _subordinate_ids(host: Host) -> Finding | None:
@@ -141,49 +172,136 @@ def _subordinate_ids(host: Host) -> Finding | None:
 
     if other_users():  # in the cluster's namespace, which has them
         return None
-    lost = "containers have one user only, so images that chown or switch users (nginx, postgres, redis) fail"
+    lost = "a container has one user only, so images that chown or switch users (nginx, postgres, redis) fail"
+    finding = Finding("", lost, brief="a container has one user only")
+    ranges = rootless.subordinate_ids(outer_user())
     missing = {}
-    if shutil.which("newuidmap") is None:
-        missing["newuidmap is missing"] = remedies.install("uidmap")
-    if rootless.subordinate_ids(outer_user()) is None:
+    commands: tuple[Command, ...] = ()
+    if helper := next((name for name in ("newuidmap", "newgidmap") if not shutil.which(name)), None):
+        missing[f"{helper} is missing"] = remedies.install("uidmap")
+        commands += remedies.installation("uidmap")
+    if ranges is None:
         missing["/etc/subuid and /etc/subgid give you no 65536 ids"] = remedies.add_subordinate_ids()
-    if missing:
-        return Finding(", and ".join(missing), lost, f"{' && '.join(missing.values())}, {_RESTART}")
-    if rootless.is_inside():
-        return Finding(
-            "this cluster started without subordinate ids, or newuidmap failed", lost, "mk8s down && mk8s up"
-        )
+        commands += remedies.subordinate_id_range()
+    if missing or ranges is None:
+        fix = " && ".join(missing.values())
+        return finding._replace(condition=", and ".join(missing), fix=fix, commands=commands, then=_RESTART)
+    if rootless.is_inside():  # no ids can be mapped from here
+        fix = "mk8s doctor tries to map them; once it can: mk8s down && mk8s up"
+        return finding._replace(condition="this cluster started without subordinate ids", fix=fix)
+    if error := _trials.map_ids(*ranges):
+        return finding._replace(condition=f"your subordinate ids cannot be mapped ({error})", fix=_mapping_fix())
     return None
 
 
-def _lost_limits(missing: list[str]) -> str:
-    return f"{', '.join(_LIMITS[name] for name in missing)} are not enforced"
+def _mapping_fix() -> str:
+    try:
+        is_login_group = os.getgid() == pwd.getpwuid(os.getuid()).pw_gid
+    except KeyError:
+        return f"give user {os.getuid()} a line in /etc/passwd, which newuidmap needs"
+    if not is_login_group:
+        return "leave the shell of newgrp or sg, or log in again: newuidmap works only with your login group"
+    return _UNKNOWN
+
+
+def _lost_limits(condition: str, missing: list[str]) -> Finding:
+    lost = f"{', '.join(_LIMITS[name] for name in missing)} are not enforced"
+    kinds = "resource" if len(missing) == len(_LIMITS) else " or ".join(missing)
+    return Finding(condition, lost, brief=f"pods have no {kinds} limits")
+
+
+def _absent_controllers(absent: list[str], missing: list[str]) -> Finding:
+    finding = _lost_limits(f"no cgroup controller for {', '.join(absent)}", missing)
+    disabled = [name for name in absent if name in remedies.disabled_controllers()]
+    return finding._replace(fix=remedies.controllers(disabled) if disabled else _UNKNOWN)
 
 
 def _controllers(host: Host) -> Finding | None:
     if not (missing := cgroups.missing_controllers(root=True)):
         return None
-    if why_not := cgroups.writable(cgroups.mounted()).why_not:
-        return Finding(why_not, _lost_limits(missing), "sudo mount -t cgroup2 none /sys/fs/cgroup")
-    return Finding(
-        f"no cgroup controller for {', '.join(missing)}", _lost_limits(missing), remedies.controllers(missing)
-    )
+    hierarchies = cgroups.mounted()
+    if not (why_not := cgroups.writable(hierarchies).why_not):
+        return _absent_controllers(missing, missing)
+    mounts = sorted(set(hierarchies.mounts.values()))
+    commands = [Command(("mount", "-o", "remount,bind,rw", path)) for path in mounts if _has_flag(path, os.ST_RDONLY)]
+    if not mounts:
+        commands.append(Command(("mount", "-t", "cgroup2", "none", "/sys/fs/cgroup")))
+    return _lost_limits(why_not, missing)._replace(fix=remedies.shown(commands) or _UNKNOWN)
+
+
+def _has_flag(path: str | Path, mount_flag: int) -> bool:
+    return bool(os.statvfs(path).f_flag & mount_flag)
 
 
 def _delegation(host: Host) -> Finding | None:
     if not (missing := cgroups.missing_controllers(root=False)):
         return None
-    lost = _lost_limits(missing)
     hierarchies = cgroups.mounted()
     if hierarchies.version != 2:
-        return Finding("without root, limits need cgroup v2", lost, "sudo mk8s up")
-    if not Path("/run/systemd/system").is_dir():
-        return Finding("without root, limits need systemd", lost, "sudo mk8s up")
+        return _lost_limits("without root, limits need cgroup v2", missing)._replace(fix="sudo mk8s up")
+    if not scope.BOOTED.is_dir():
+        return _lost_limits("without root, limits need systemd", missing)._replace(fix="sudo mk8s up")
     if absent := hierarchies.missing():
-        return Finding(f"no cgroup controller for {', '.join(absent)}", lost, remedies.controllers(absent))
+        return _absent_controllers(absent, missing)
     if not Path(f"/run/user/{outer_user()}/systemd").is_dir():
-        return Finding("you have no systemd user manager", lost, f'sudo loginctl enable-linger "$USER", {_RESTART}')
-    return Finding(f"systemd does not delegate {', '.join(missing)} to you", lost, remedies.DELEGATE)
+        finding = _lost_limits("you have no systemd user manager", missing)
+        return finding._replace(commands=remedies.lingering(), then=_RESTART)
+    finding = _lost_limits(f"systemd does not delegate {', '.join(missing)} to you", missing)
+    # A user manager that lingers is not restarted by a new login.
+    return finding._replace(commands=remedies.DELEGATION, then="reboot, if this warning stays")
+
+
+def _needs_lingering(host: Host) -> bool:
+    is_temporary = host.home is not None and host.home.temporary
+    return system.LINUX and not is_temporary and outer_user() != 0 and scope.is_used()
+
+
+def _lingering(host: Host) -> Finding | None:
+    missing = {}
+    if not any(Path(prefix, "lib/systemd/user/dbus.socket").exists() for prefix in ("/", "/usr")):
+        missing["your systemd has no D-Bus"] = remedies.installation("dbus-user-session")
+    if not scope.lingers():
+        missing["your systemd does not linger"] = remedies.lingering()
+    if not (commands := tuple(command for commands in missing.values() for command in commands)):
+        return None
+    lost = "the cluster may stop when you log out"
+    return Finding(", and ".join(missing), lost, commands=commands, brief=lost)
+
+
+def _inotify(host: Host) -> Finding | None:
+    try:
+        _trials.take_inotify()
+    except OSError as error:
+        limit = inotify.LIMITS.get(error.errno or 0)
+        condition = f"you have reached {limit}" if limit else f"inotify does not work ({error.strerror})"
+        lost = "the kubelet polls files instead, and other programs that watch files may fail"
+        commands = remedies.doubling(limit) if limit else ()
+        brief = f"the kubelet polls files, because {condition}"
+        return Finding(condition, lost, "" if commands else _UNKNOWN, commands=commands, brief=brief)
+    return None
+
+
+def _home(host: Host) -> Finding | None:
+    path = (host.home.path if host.home else homes.root()).absolute()
+    directory = next(filter(os.path.isdir, (path, *path.parents)))
+    elsewhere = "set MK8S_HOME to a directory"
+    try:
+        refusal = _trials.execute_in(directory)
+    except OSError as error:
+        if disk.is_no_space(error):
+            return Finding(diskspace.no_space(directory), fatal=True)
+        condition = f"cannot write in {directory} ({error.strerror})"
+        return Finding(condition, "no cluster can be stored", f"{elsewhere} in which you can write", fatal=True)
+    if not refusal:
+        return None
+    lost = "pods cannot run programs from their volumes"
+    containing = diskspace.containing(directory)
+    if containing is None or not _has_flag(directory, os.ST_NOEXEC):
+        return Finding(f"a file in {directory} cannot be executed ({refusal})", lost, _UNKNOWN)
+    # doctor --fix leaves this out: somebody chose the option, and it returns at the next boot.
+    remount = remedies.shown([Command(("mount", "-o", "remount,bind,exec", str(containing.mount_point)))])
+    fix = f"{remount}\n       or, since that lasts until the next boot, {elsewhere} on another file system"
+    return Finding(f"{containing.mount_point} is mounted noexec", lost, fix, then=_RESTART)
 
 
 def _firewall(host: Host) -> Finding | None:
@@ -192,9 +310,12 @@ def _firewall(host: Host) -> Finding | None:
     try:
         if firewall.connects("127.0.0.1"):
             return None
+        finding = Finding("the firewall blocks connections to 127.0.0.1", lost, firewall.loopback_remedy(), fatal=True)
     except OSError as error:
-        return Finding(f"cannot listen on 127.0.0.1 ({error.strerror})", lost, "sudo ip link set lo up", fatal=True)
-    return Finding("the firewall blocks connections to 127.0.0.1", lost, firewall.loopback_remedy(), fatal=True)
+        finding = Finding(f"cannot listen on 127.0.0.1 ({error.strerror})", lost, _UNKNOWN, fatal=True)
+    if system.LINUX and not network.all_links()["lo"]["flags"]:
+        return Finding("the loopback interface is down", lost, f"{remedies.sudo()}ip link set lo up", fatal=True)
+    return finding
 
 
 def _resolver(host: Host) -> Finding | None:
@@ -203,12 +324,13 @@ def _resolver(host: Host) -> Finding | None:
     local = [server for server in servers if resolvconf.is_loopback(server)]
     if local == servers and not any(map(resolvconf.is_listening, local)):
         fix = "name a working nameserver in /etc/resolv.conf"
-        if resolvconf.STUB in servers:
-            fix = "sudo systemctl restart systemd-resolved"
-        return Finding(f"no DNS server listens on {', '.join(servers)}", lost, fix)
+        if resolvconf.STUB in servers and scope.BOOTED.is_dir():
+            fix = f"{remedies.sudo()}systemctl restart systemd-resolved"
+        return Finding(f"no DNS server listens on {', '.join(servers)}", lost, fix, brief=lost)
     if host.spec.bridged and not local and all(":" in server for server in servers):
         lost = "nodes cannot resolve the names of registries"
-        return Finding("/etc/resolv.conf names IPv6 servers only", lost, "add an IPv4 nameserver to /etc/resolv.conf")
+        fix = "add an IPv4 nameserver to /etc/resolv.conf"
+        return Finding("/etc/resolv.conf names IPv6 servers only", lost, fix, brief=lost)
     return None
 
 
@@ -247,7 +369,9 @@ def _containerd(host: Host) -> Finding | None:
     programs = ("ctr",) if spec.endpoint else ("containerd", "ctr", "runc")
     if missing := [name for name in programs if shutil.which(name) is None]:
         lost = "images cannot be loaded" if spec.endpoint else "no pod starts"
-        return Finding(f"{', '.join(missing)} not found", lost, remedies.install("containerd"), fatal=not spec.endpoint)
+        condition = f"{', '.join(missing)} not found"
+        commands = remedies.installation("containerd")
+        return Finding(condition, lost, remedies.install("containerd"), not spec.endpoint, commands)
     return None
 
 
@@ -255,12 +379,13 @@ class Check(NamedTuple):
     name: str
     applies: Callable[[Host], bool]
     run: Callable[[Host], Finding | None]
+    #: Whether ``up`` runs it before it changes anything.
+    is_required: bool = False
 
 
 CHECKS = (
-    Check(_USER_NAMESPACES, lambda host: host.native and not has_root(), _user_namespaces),
+    Check(_USER_NAMESPACES, lambda host: host.native and not has_root(), _user_namespaces, is_required=True),
     Check("node network", lambda host: host.has_nodes, _node_network),
-    Check("root", lambda host: host.has_nodes and (host.spec.rootless or has_root()), _root),
     Check("iptables", lambda host: host.has_nodes and host.spec.bridged, _iptables),
     Check("subordinate ids", lambda host: host.native and host.spec.rootless, _subordinate_ids),
     Check("cgroup controllers", lambda host: host.has_nodes and has_root(), _controllers),
@@ -269,11 +394,14 @@ CHECKS = (
         lambda host: host.has_nodes and host.spec.runtime != "docker" and not has_root(),
         _delegation,
     ),
-    Check("firewall", lambda host: True, _firewall),
+    Check(LINGERING, _needs_lingering, _lingering),
+    Check("inotify", lambda host: host.has_nodes, _inotify),
+    Check("home", lambda host: host.has_nodes, _home),
+    Check("firewall", lambda host: True, _firewall, is_required=True),
     Check("resolver", lambda host: host.has_nodes, _resolver),
     Check("CEL", lambda host: True, lambda host: _package("cel_expr_python")),
     Check("regular expressions", lambda host: True, lambda host: _package("re2")),
-    Check("container engine", lambda host: host.has_nodes and host.spec.runtime != "native", _engine),
+    Check("container engine", lambda host: host.has_nodes and host.spec.runtime != "native", _engine, is_required=True),
 )
 
 
@@ -286,15 +414,40 @@ def findings(host: Host) -> list[Finding]:
     return [finding for _, finding in run(host) if finding]
 
 
+def _failures(host: Host, *, required: bool) -> dict[str, Finding]:
+    checks = (check for check in CHECKS if check.is_required == required and check.applies(host))
+    return {check.name: finding for check in checks if (finding := check.run(host))}
+
+
+def require(host: Host) -> dict[str, Finding]:
+    """Run the checks that can refuse a start. Raise ClusterError if one does, and else return their findings."""
+    failures = _failures(host, required=True)
+    if fatal := {name: "\n".join(finding.lines()) for name, finding in failures.items() if finding.fatal}:
+        error = NoUserNamespaces if list(fatal) == [_USER_NAMESPACES] else ClusterError
+        raise error("\n".join(fatal.values()))
+    return failures
+
+
+def warn(host: Host, earlier: dict[str, Finding], progress: Progress) -> dict[str, Finding]:
+    """Run the checks that :func:`require` leaves out. Print and return their findings, with the ``earlier`` ones.
+
+    Most machines lack something for a plain user, who therefore gets one line for all.
+    """
+    failures = earlier | _failures(host, required=False)
+    lines = [line for finding in failures.values() for line in finding.lines()]
+    if failures and not has_root():
+        briefs = "; ".join(finding.brief or finding.lines()[0] for finding in failures.values())
+        is_fixable = any(finding.commands for finding in failures.values())
+        lines = [f"warning: {briefs} ({'fix: mk8s doctor --fix' if is_fixable else 'see: mk8s doctor'})"]
+    for line in lines:
+        progress.note(line)
+    return failures
+
+
 def preflight(spec: Spec, why_not: str, progress: Progress, *, accept_less: bool) -> None:
     """Run the host checks and print each limitation found. Raises ClusterError if any is fatal.
 
     :class:`Host` explains ``why_not`` and ``accept_less``.
     """
-    failures = {name: finding for name, finding in run(Host(spec, why_not, accept_less)) if finding}
-    if fatal := {name: "\n".join(finding.lines()) for name, finding in failures.items() if finding.fatal}:
-        error = NoUserNamespaces if list(fatal) == [_USER_NAMESPACES] else ClusterError
-        raise error("\n".join(fatal.values()))
-    for finding in failures.values():
-        for line in finding.lines():
-            progress.note(line)
+    host = Host(spec, why_not, accept_less)
+    warn(host, require(host), progress)

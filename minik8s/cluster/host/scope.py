@@ -7,15 +7,14 @@ supervisor is still importing, so it adds nothing to the start-up time; it also 
 user namespace. The supervisor leaves the boot service too, since systemd kills all that is in it when ``up`` fails.
 """
 
-import contextlib
 import hashlib
 import itertools
 import os
-import pwd
 import subprocess
 import time
 from pathlib import Path
 
+from minik8s.cluster.host import remedies
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase import wait
@@ -75,6 +74,16 @@ def _systemd_manages_us() -> bool:
         return True
 
 
+def is_used() -> bool:
+    """Return whether clusters get a scope here."""
+    return os.environ.get(VARIABLE) != "no" and _systemd_manages_us()
+
+
+def lingers() -> bool:
+    """Return whether the user's systemd keeps running after the last logout."""
+    return (_LINGER / remedies.user_name()).exists()
+
+
 class Move:
     """Moves one supervisor into its systemd scope, asynchronously. The supervisor must not fork until :meth:`finish`
     returns.
@@ -85,7 +94,7 @@ class Move:
         self._pid = pid
         self._user = outer_user()
         self._scope = f"{unit_stem(home)}.scope"
-        self._is_needed = os.environ.get(VARIABLE) != "no" and _systemd_manages_us()
+        self._is_needed = is_used()
         self._target = self._scope
         self._error = ""
         self._pending: subprocess.Popen[str] | None = None
@@ -104,15 +113,14 @@ class Move:
         return unit is not None and unit[0] in (self._target, self._scope)
 
     def finish(self) -> str:
-        """Wait for the move. Return a note if the cluster may still end with the user's session, or else ``""``."""
+        """Wait for the move. Return a note if it failed, or else ``""``."""
         if not self._is_needed:
             return ""
         if not (self._moved(self._pending) or self._retry()):
             return "" if _own_unit(self._home, self._pid) else self._failure_note()
-        if self._user == 0 or self._home.temporary or (_LINGER / self._user_name()).exists():
-            return ""
-        _hold_session(self._home)
-        return "the cluster may stop when you log out; to keep it running: loginctl enable-linger"
+        if self._user and not self._home.temporary and not lingers():  # the host checks warn of it
+            _hold_session(self._home)
+        return ""
 
     def cancel(self) -> None:
         if self._pending and self._pending.returncode is None:
@@ -191,15 +199,7 @@ class Move:
 
     def _failure_note(self) -> str:
         consequence = "the cluster may stop when this terminal or session ends"
-        remedy = "install dbus"
-        if self._user:
-            remedy = f"install dbus-user-session and run: sudo loginctl enable-linger {self._user_name()}"
-        return f"{consequence}: it got no systemd scope ({self._error}); {remedy}"
-
-    def _user_name(self) -> str:
-        with contextlib.suppress(KeyError):
-            return pwd.getpwuid(self._user).pw_name
-        return str(self._user)
+        return f"{consequence}: it got no systemd scope ({self._error})"
 
 
 def _hold_session(home: Home) -> None:

@@ -19,6 +19,7 @@ from minik8s.cluster.state import inventory, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
 from minik8s.componentbase import optional
+from minik8s.componentbase.linux import xtables
 
 #: The longest link alias (IFALIASZ - 1). The bridge's alias is the cluster's directory.
 _MAX_PATH = 255
@@ -40,14 +41,28 @@ def preflight(startup: Startup) -> None:
     if options.settings.get("publish-services"):
         _check_publishing(spec)
     if not _running_components(startup.home):  # running nodes keep the rules that they have
-        spec.iptables = network.has_iptables()
+        is_needed = spec.has_own_cni or spec.has_upstream_binaries  # otherwise _check_host tries it later
+        spec.iptables = network.has_iptables() if is_needed else xtables.installed()
     if spec.has_own_cni:
         _check_own_cni(spec, startup.netns_error)
     if not options.adopt_running:
-        accept_less = startup.stored is not None or options.runtime is not None
-        hostchecks.preflight(spec, startup.netns_error, startup.progress, accept_less=accept_less)
+        startup.findings = hostchecks.require(_host(startup))
     if spec.has_upstream_binaries:
         checks.preflight(spec, startup.home)
+
+
+def _host(startup: Startup) -> hostchecks.Host:
+    accept_less = startup.stored is not None or startup.options.runtime is not None
+    return hostchecks.Host(startup.spec, startup.netns_error, accept_less, startup.home)
+
+
+def _check_host(startup: Startup) -> None:
+    """Choose between iptables and nftables, and warn of what the host lacks."""
+    spec = startup.spec
+    if spec.bridged and not startup.running_components:
+        spec.iptables = network.has_iptables()
+    if not startup.options.adopt_running:
+        startup.findings = hostchecks.warn(_host(startup), startup.findings, startup.progress)
 
 
 def _check_own_cni(spec: Spec, netns_error: str) -> None:
@@ -55,7 +70,7 @@ def _check_own_cni(spec: Spec, netns_error: str) -> None:
     if not spec.bridged:
         raise ClusterError(f"{field} needs nodes with networks of their own, and {netns_error}")
     if not spec.iptables:
-        raise ClusterError(f"{field} needs iptables (Debian package iptables)")
+        raise ClusterError(f"{field} needs iptables, and {xtables.error() or 'this cluster started without it'}")
     if spec.runtime == "containerd":
         raise ClusterError(f"{field} does not go with --runtime containerd, whose nodes share one CNI configuration")
 
@@ -84,6 +99,7 @@ def starting(startup: Startup, provision_nodes: Callable[[Startup], None]) -> It
     is_outdated = bool(supervisor) and _note_outdated_code(startup)
     lacked_balancer = stored is not None and API_BALANCER not in stored.ports
     with _supervisor_starting(startup, supervisor) as pid:  # its imports run in parallel with this block
+        _check_host(startup)
         allocate_network(spec, home, pid, startup.running_components, startup.options, startup.progress)
         if lacked_balancer and is_outdated and spec.ports.pop(API_BALANCER, 0):  # it could not start one
             spec.save(home)
@@ -130,7 +146,8 @@ def _supervisor_starting(startup: Startup, running: pidfile.Record | None) -> It
         child = None if running else control.start_supervisor(home)
         supervisor = running or child
         yield supervisor.pid if supervisor else 0
-        if note := control.await_supervisor(home, child):
+        note = control.await_supervisor(home, child)
+        if note and hostchecks.LINGERING not in startup.findings:  # that finding has its cause
             startup.progress.note(note)
     except BaseException:
         control.kill_unused_supervisor(home)

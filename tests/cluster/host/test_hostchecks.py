@@ -1,8 +1,11 @@
 """The host checks, as ``mk8s doctor`` and ``mk8s up`` print them on machines imitated by namespaces."""
 
 import os
+import shutil
 import subprocess
 import sys
+import sysconfig
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,9 +15,10 @@ from minik8s.cluster.operations import up
 from minik8s.cluster.providers.compose import provision
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import optional
+from minik8s.componentbase.linux import xtables
 from tests.e2e.running import ROOT
 
-pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables")]
+pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables", "newuidmap")]
 
 #: With a process namespace too, so that nothing outlives the command.
 ISOLATED = ("unshare", "--net", "--cgroup", "--pid", "--kill-child", "--mount-proc")
@@ -25,6 +29,20 @@ hide() { for name; do ! found=$(command -v "$name") || mount --bind /dev/null "$
 put() { file=$(mktemp -p /run); printf "$2" >"$file"; mount --bind "$file" "$1"; }
 cgroup2() { umount -l /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; }
 user() { become="unshare --user --map-user=1000 --map-group=1000"; }
+# A real user, who may read the code. Changes to /etc stay in a layer.
+nobody() {
+    mkdir /run/upper /run/work /run/nobody; chown nobody /run/nobody; export MK8S_HOME=/run/nobody/home
+    mount -t overlay etc -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work /etc
+    echo nobody:2000000000:65536 | tee /etc/subuid >/etc/subgid
+    become="setpriv --reuid=nobody --regid=${1-nogroup} --clear-groups"
+    become="$become --inh-caps=+dac_read_search --ambient-caps=+dac_read_search"
+}
+program() { mkdir -p /run/bin; PATH=/run/bin:$PATH; printf '#!/bin/sh\\n%s\\n' "$2" >/run/bin/$1; chmod +x /run/bin/$1; }
+# An apt-get whose packages bring back what `hide` has hidden.
+apt() {
+    iptables=$(realpath "$(command -v iptables)"); uidmap=$(realpath "$(command -v newuidmap)")
+    program apt-get "case \\$3 in iptables) umount $iptables;; uidmap) umount $uidmap;; esac"
+}
 # Only the user's own namespace can be created.
 confined() {
     echo 'echo 1 >/proc/sys/user/max_user_namespaces; exec unshare -U --map-user=1000 --map-group=1000 "$@"' >/run/become
@@ -75,29 +93,43 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
 @pytest.mark.parametrize(
     ("script", "check", "condition", "lost", "fix"),
     [
-        ("hide iptables", "iptables", "iptables is missing", "NetworkPolicies", "apt-get install -y iptables"),
-        ("PATH=/usr/bin", "iptables", "iptables is not on PATH", "NetworkPolicies", '"$PATH:/usr/sbin"'),
         (
-            "cgroup2; put /sys/fs/cgroup/cgroup.controllers 'cpu pids'",
+            "program iptables-restore 'echo Extension conntrack is not supported >&2; exit 4'",
+            "iptables",
+            "iptables cannot add rules (Extension conntrack is not supported), so up uses nftables",
+            "NetworkPolicies",
+            "",  # it depends on this machine's kernel modules
+        ),
+        (
+            "cgroup2; put /sys/fs/cgroup/cgroup.controllers 'cpu pids'; put /proc/cmdline cgroup_disable=memory",
             "cgroup controllers",
             "no cgroup controller for memory",
             "memory limits",
             "cgroup_enable=memory",
         ),
         (
-            "put /etc/resolv.conf 'nameserver 127.0.0.53'",
+            "cgroup2; put /sys/fs/cgroup/cgroup.controllers 'memory pids'",
+            "cgroup controllers",
+            "no cgroup controller for cpu",
+            "CPU requests",
+            "the cause is unknown",
+        ),
+        (
+            "put /etc/resolv.conf 'nameserver 127.0.0.53'; mkdir -p /run/systemd/system",
             "resolver",
             "no DNS server listens on 127.0.0.53",
             "registries",
             "systemctl restart systemd-resolved",
         ),
         ("put /etc/resolv.conf 'nameserver 2001:db8::1'", "resolver", "IPv6 servers only", "registries", "IPv4"),
+        ("nobody 4242", "subordinate ids", "cannot be mapped (newuidmap: ", "switch users", "newgrp"),
         (
-            "user; hide newuidmap; put /etc/subuid 'other:100000:65536'; put /etc/subgid ''",
-            "subordinate ids",
-            "newuidmap is missing, and /etc/subuid",
-            "switch users",
-            "install -y uidmap && sudo usermod --add-subuids 165536-231071",
+            "echo 'echo 0 >/proc/sys/user/max_inotify_instances; exec \"$@\"' >/run/become"
+            "; become='unshare --user --map-root-user sh /run/become'",
+            "inotify",
+            "you have reached fs.inotify.max_user_instances",
+            "polls",
+            "sysctl -w fs.inotify.max_user_instances=",
         ),
         ("user; cgroup2", "systemd delegation", "limits need systemd", "memory limits", "sudo mk8s up"),
         (
@@ -120,6 +152,55 @@ def test_doctor_names_the_condition_the_loss_and_the_fix(mk8s_on, script, check,
     assert lost in first
     assert fix in second.partition("fix: ")[2]
     assert code == 0
+
+
+#: Runs the first fix that ``doctor`` prints for a check, as printed. The test's shell is root's already.
+MEND = r"""
+sudo() { "$@"; }
+$become "$@" >before || true
+sed -n "/^\(warning\|error\) *$check$/,$ s/^ *fix: //p" before | head -n 1 >fix
+. ./fix
+"""
+
+
+@pytest.mark.parametrize(
+    ("script", "check", "fix"),
+    [
+        ("apt; hide iptables", "iptables", "apt-get install -y iptables"),
+        ("PATH=/usr/bin", "iptables", 'export PATH="$PATH:/usr/sbin"'),
+        (
+            "nobody; apt; hide newuidmap; echo other:100000:65536 >/etc/subuid; : >/etc/subgid",
+            "subordinate ids",
+            "install -y uidmap && sudo usermod --add-subuids 165536-231071 --add-subgids 165536-231071 nobody",
+        ),
+        ("nobody; printf other:100000:65536 >/etc/subuid; rm /etc/subgid", "subordinate ids", "| sudo tee -a"),
+        ("mkdir -p home; mount -t tmpfs -o noexec home home", "home", "mount -o remount,bind,exec"),
+        ("ip link set lo down", "firewall", "ip link set lo up"),
+        ("iptables -A INPUT -j REJECT", "firewall", "sudo iptables -I INPUT -i lo -j ACCEPT"),
+        (
+            "cgroup2; put /sys/fs/cgroup/cgroup.controllers 'cpu memory pids'; mount -o remount,bind,ro /sys/fs/cgroup",
+            "cgroup controllers",
+            "mount -o remount,bind,rw /sys/fs/cgroup",
+        ),
+    ],
+    ids=["iptables", "PATH", "usermod", "no subgid", "noexec", "lo", "firewall", "cgroups"],
+)
+def test_the_fix_as_printed_mends_the_machine(mk8s_on, tmp_path, script, check, fix):
+    _, said = mk8s_on(f"{script}; check='{check}'{MEND}", "doctor")
+    assert fix in (tmp_path / "fix").read_text(), (tmp_path / "before").read_text()
+    assert f"ok       {check}" in said, said
+
+
+def test_a_plain_user_gets_one_line_of_warning(python_on):
+    code = (
+        "from minik8s.cluster.host.hostchecks import Progress, Spec, preflight;"
+        "preflight(Spec('one', bridged=True, rootless=True, iptables=False), '', Progress(), accept_less=False)"
+    )
+    _, said = python_on("nobody; hide iptables newuidmap", "-c", code)
+    [line] = said.splitlines()
+    assert "NetworkPolicies are not enforced; a container has one user only; pods have no resource limits" in line
+    assert line.endswith("(fix: mk8s doctor --fix)")
+    assert "sudo" not in line
 
 
 def test_strict_doctor_fails_on_a_warning(mk8s_on):
@@ -151,16 +232,14 @@ def test_apparmors_restriction_is_refused_with_the_remedies(mk8s_on, python_on, 
     assert not list(tmp_path.rglob("cluster.json"))
 
 
-#: A sudo that runs nothing. It records its arguments and its input, and exits with a given code.
-SUDO = """apparmor; mkdir /run/bin; PATH=/run/bin:$PATH
-printf '#!/bin/sh\\n{ echo "sudo $*"; cat; } >>%%s/sudo.log; exit %d' "$PWD" >/run/bin/sudo; chmod +x /run/bin/sudo
-"""
-#: Runs ``mk8s up`` in a terminal, in which the first argument is typed.
+#: A sudo that runs nothing. It records its arguments, and exits with a given code.
+SUDO = """program sudo 'echo "sudo $*" >>'"$PWD"'/sudo.log; exit %d'; apparmor"""
+#: Runs ``mk8s`` with the other arguments in a terminal, in which the first is typed.
 IN_TERMINAL = """
 import contextlib, os, pty, sys
 pid, terminal = pty.fork()
 if not pid:
-    os.execv(sys.executable, [sys.executable, "-m", "minik8s.cli", "up"])
+    os.execv(sys.executable, [sys.executable, "-m", "minik8s.cli", *sys.argv[2:]])
 os.write(terminal, sys.argv[1].encode())
 with contextlib.suppress(OSError):
     while output := os.read(terminal, 4096):
@@ -170,23 +249,53 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 
 
 @pytest.mark.parametrize(
-    ("typed", "sudo_code", "commands", "outcome"),
-    [
-        ("\n", 0, [], "[y/N] error: "),
-        ("y\n", 1, ["sudo apparmor_parser --replace"], "sudo apparmor_parser --replace failed"),
-        ("y\n", 0, ["sudo apparmor_parser --replace", "sudo tee /etc/apparmor.d/minik8s"], "still refused"),
-    ],
+    ("typed", "sudo_code", "outcome"),
+    [("\n", 0, "[y/N] error: "), ("y\n", 1, "failed with exit code 1"), ("y\n", 0, "still refused")],
 )
-def test_in_a_terminal_the_profile_is_installed_only_by_consent(
-    python_on, tmp_path, typed, sudo_code, commands, outcome
-):
+def test_in_a_terminal_the_profile_is_installed_only_by_consent(python_on, tmp_path, typed, sudo_code, outcome):
     (tmp_path / "sudo.log").touch()
-    code, said = python_on(SUDO % sudo_code, "-c", IN_TERMINAL, typed)
-    profile = remedies.apparmor_profile()
-    assert (tmp_path / "sudo.log").read_text() == "".join(f"{command}\n{profile}" for command in commands), said
+    code, said = python_on(SUDO % sudo_code, "-c", IN_TERMINAL, typed, "up")
+    log = (tmp_path / "sudo.log").read_text()
+    is_agreed = typed == "y\n"
+    assert log.count("sh -exc") == is_agreed, said
+    assert (f"{remedies.apparmor_profile()}EOF\napparmor_parser --replace" in log) == is_agreed, log
     assert said.count("[y/N]") == 1, said
     assert "profile minik8s" in said
     assert outcome in said  # the last is said by the command's second run, since this sudo changes nothing
+    assert code == 1
+
+
+#: A plain user's new machine with systemd. Its sudo has root's shell run the script, and waits for that.
+NEW_MACHINE = r"""
+nobody; apt; hide iptables newuidmap; : >/etc/subuid; : >/etc/subgid
+mkdir -p /run/systemd/system; put /proc/1/comm 'systemd\n'
+mount -t tmpfs lib /var/lib; mkdir -p /var/lib/systemd/linger
+program loginctl 'touch /var/lib/systemd/linger/$2'
+mkfifo -m 666 /run/request /run/answer
+program sudo 'for last; do :; done; printf %s "$last" >/run/request; exit $(cat /run/answer)'
+(sh -ec "$(cat /run/request)" && echo 0 || echo 1) >/run/status 2>&1 && tail -n 1 /run/status >/run/answer &
+"""
+
+
+def test_doctor_fix_sets_a_machine_up_with_one_question_and_one_sudo(python_on):
+    code, said = python_on(NEW_MACHINE, "-c", IN_TERMINAL, "y\n", "doctor", "--fix")
+    offer, answer = said.split("[y/N]")
+    for command in ("apt-get install -y iptables", "apt-get install -y uidmap", "loginctl enable-linger nobody"):
+        assert offer.count(f"sudo {command}\n") == 1, said
+    assert "ok       iptables\nok       subordinate ids\n" in answer, said
+    assert "does not linger" not in answer
+    assert code == 0
+
+
+def test_without_a_terminal_doctor_fix_prints_all_that_the_machine_needs(python_on, tmp_path):
+    (tmp_path / "answer").write_text("y\n")
+    with open(tmp_path / "answer") as answer:
+        script = f"hide newuidmap; {SUDO % 0}"
+        code, said = python_on(script, "-m", "minik8s.cli", "doctor", "--fix", stdin=answer)
+    assert "sudo apparmor_parser --replace" in said
+    assert "sudo apt-get install -y uidmap" in said  # although that matters only once namespaces are allowed
+    assert "Nothing was run" in said
+    assert not (tmp_path / "sudo.log").exists()
     assert code == 1
 
 
@@ -225,6 +334,29 @@ def test_explicit_runtime_makes_the_apparmor_restriction_a_warning(mk8s_on):
 def test_the_apparmor_profile_attaches_to_this_python_whatever_its_path(monkeypatch):
     monkeypatch.setattr(sys, "executable", '/opt/my "env"/py*')
     assert 'profile minik8s "/opt/my \\"env\\"/py\\*" flags=(unconfined) {\n  userns,\n}' in remedies.apparmor_profile()
+
+
+def test_the_apparmor_profile_attaches_to_this_pythons_scripts():
+    script = os.path.realpath(os.path.join(sysconfig.get_path("scripts"), "pytest"))
+    assert f'profile minik8s-pytest "{script}" flags=(unconfined)' in remedies.apparmor_profile()
+
+
+@pytest.mark.parametrize(
+    ("directory", "index", "fix"),
+    [
+        ("7.1", "kernel/fs/xfs.ko.xz:", "dnf install -y kernel-modules-extra-7.1"),
+        ("7.2", "", "reboot"),
+        ("7.1", "/xt_addrtype.ko /xt_conntrack.ko /xt_statistic.ko", "the cause is unknown"),
+    ],
+)
+def test_the_fix_for_iptables_follows_from_the_kernels_modules(monkeypatch, tmp_path, directory, index, fix):
+    (tmp_path / directory).mkdir()
+    (tmp_path / directory / "modules.dep").write_text(index)
+    monkeypatch.setattr(remedies, "_MODULES", tmp_path)
+    monkeypatch.setattr(os, "uname", lambda: SimpleNamespace(release="7.1"))
+    monkeypatch.setattr(shutil, "which", lambda name: None if name == "apt-get" else name)
+    monkeypatch.setattr(xtables, "error", lambda: "iptables cannot add rules")
+    assert fix in hostchecks._unusable_iptables().lines()[1]
 
 
 def test_missing_cel_library_is_reported_even_for_a_cluster_with_no_nodes(monkeypatch):
