@@ -240,7 +240,7 @@ def _verified_ingress_url(result: Result) -> str:
         return ""
     from urllib.parse import urlsplit
 
-    from minik8s.cluster.host.networking.ownership import stranger_at
+    from minik8s.cluster.providers.ownership import stranger_at
 
     parts = urlsplit(url)
     return "" if stranger_at(result.spec, result.home, parts.hostname or "", parts.port or 80) else url

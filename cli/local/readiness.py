@@ -9,8 +9,8 @@ from minik8s.cli.local import workloads
 from minik8s.cli.local.portprobe import Outcome, wait_for_port
 from minik8s.cli.resource.manifests import read
 from minik8s.cluster.deadline import Deadline
-from minik8s.cluster.host.networking.ownership import stranger_at
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.ownership import stranger_at
 from minik8s.kubeclient import Client, Config
 
 if TYPE_CHECKING:

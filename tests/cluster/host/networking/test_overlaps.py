@@ -8,11 +8,11 @@ import socket
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import firewall, network, overlaps, ownership
+from minik8s.cluster.host.networking import firewall, network, overlaps
 from minik8s.cluster.operations import _serviceranges
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _allocation
+from minik8s.cluster.providers import _allocation, ownership
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
