@@ -138,3 +138,6 @@ def test_a_variable_that_the_log_asks_for_is_the_cause_unless_it_is_set(variable
 def test_an_error_of_the_scheduler_points_at_its_log():
     status = {"phase": "Pending", "containerStatuses": [], **conditions(PodScheduled=(False, "SchedulerError", "bug"))}
     assert first_finding(pod(status=status, spec={"nodeName": ""})).advice.endswith("mk8s logs scheduler")
+    replicas = dict.fromkeys(("scheduler-0", "scheduler-1"), "running")
+    (finding,) = ask(pod(status=status, spec={"nodeName": ""}), stopped=replicas).findings
+    assert finding.advice.endswith("mk8s logs scheduler-0; mk8s logs scheduler-1")

@@ -334,7 +334,7 @@ def locked_out(it: Component) -> Seen:
 
 @cause("LeaseExpired")
 @says("its lease was last renewed at {renewed}Z, so it is paused, down or cut off: {effect}")
-@advises("See whether it runs and is ready: mk8s why component/{it.name}")
+@advises("See whether it runs and is ready: mk8s status")
 def lease_expired(it: Component) -> Seen:
     """The leader Lease of the scheduler or the controller manager has run out."""
     if it.state == "running" and (renewed := it.lease.get("renewTime")):

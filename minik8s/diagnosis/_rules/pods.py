@@ -83,7 +83,7 @@ def pod_failed(it: Pod) -> Seen:
 )
 @shows("{is_counted:if}no current event of the scheduler names the nodes, so only these counts are known")
 @advises("{gates:if}Wait for the controller that set the gates, or remove spec.schedulingGates.")
-@advises("{is_error:if}The scheduler itself has failed. Read its log: mk8s logs scheduler")
+@advises("{is_error:if}The scheduler itself has failed. Read its log: {scheduler_logs}")
 @advises("{remedies:sentences}", "Change the pod or the nodes so that one node passes.")
 def unschedulable(it: Pod) -> Seen:
     """The scheduler rejects every node, or a gate holds the pod back."""
@@ -94,9 +94,11 @@ def unschedulable(it: Pod) -> Seen:
     parts = [part for part in _REMEDIES if re.search(part, message)]
     parts = [part for part in parts if part in _DECISIVE] or parts
     reason = (meta.get_condition(it.obj, "PodScheduled") or {}).get("reason", "Unschedulable")
+    schedulers = [name for name in it.facts.states if name.startswith("scheduler")] or ["scheduler"]
     yield seen(
         reason=reason,
         is_error=reason == "SchedulerError",
+        scheduler_logs="; ".join(f"mk8s logs {name}" for name in schedulers),
         nodes=nodes,
         details=[*verdicts.relevant_spec(it.obj, message), *_holders(it)],
         gates=[gate["name"] for gate in it.spec.get("schedulingGates") or ()],
