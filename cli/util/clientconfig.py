@@ -23,14 +23,16 @@ REQUEST_LOG_LEVEL = 6
 RESPONSE_LOG_LEVEL = 8
 
 
-def load_config(options: ConnectionOptions, path: str | None) -> Config:
+def load_config(options: ConnectionOptions, path: str | None, context: str = "") -> Config:
     """Load the kubeconfig and apply the connection flags. Raises ConfigError, unless ``--server`` makes a kubeconfig
     unnecessary. As in kubectl, a server with plain HTTP gets no credentials, not even those of the flags.
+
+    ``context`` is the default of ``--context``.
     """
     cluster = options.cluster
     user = options.user
-    # In `create rolebinding` and similar commands, --user is a list of subjects, not a kubeconfig user.
-    user = user if isinstance(user, str) else ""
+    # `create rolebinding` and `image build` have a --user of their own, which is no kubeconfig user.
+    user = user if isinstance(user, str) and "user" not in vars(options).get("shadowed", ()) else ""
     ran_plugin = False
 
     def may_exec(program: str) -> bool:
@@ -40,7 +42,7 @@ def load_config(options: ConnectionOptions, path: str | None) -> Config:
 
     try:
         config = Config.load(
-            path, options.context, cluster=cluster, user=user, server=options.server or "", may_exec=may_exec
+            path, options.context or context, cluster=cluster, user=user, server=options.server or "", may_exec=may_exec
         )
     except ConfigError as error:
         needs_kubeconfig = not options.server or options.context or cluster or user or ran_plugin

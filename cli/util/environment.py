@@ -10,30 +10,50 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.session import kubeconfig_path
+from minik8s.cli.util.session import target_of
+from minik8s.cluster.state import selection
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions
+    from minik8s.cluster.state.target import Target
 
 
 def environment(options: GlobalOptions) -> dict[str, str]:
     """Return our environment, with ``$KUBECONFIG`` set to the file that these options select."""
-    try:
-        path = kubeconfig_path(options)
-    except CliError:  # several clusters and no ~/.kube/config: there is no wrong one to reach, and it may need none
-        path = None
-    return {**os.environ, "KUBECONFIG": os.path.abspath(path)} if path else dict(os.environ)
+    return _naming(_target_or_refusal(options))
 
 
 @contextlib.contextmanager
 def environment_with_context(options: GlobalOptions) -> Iterator[dict[str, str]]:
-    """Yield :func:`environment`. With ``--context``, ``$KUBECONFIG`` starts with a temporary file that selects it."""
-    variables = environment(options)
-    if not options.context:
+    """Yield :func:`environment`. With a context, ``$KUBECONFIG`` starts with a temporary file that selects it."""
+    target = _target_or_refusal(options)
+    variables = _naming(target)
+    if not target.context:
         yield variables
         return
     with tempfile.NamedTemporaryFile("w", prefix="mk8s-context-") as file:
-        json.dump({"apiVersion": "v1", "kind": "Config", "current-context": options.context}, file)
+        json.dump({"apiVersion": "v1", "kind": "Config", "current-context": target.context}, file)
         file.flush()
         files = variables.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")
         yield variables | {"KUBECONFIG": os.pathsep.join([file.name, files])}
+
+
+def _naming(target: Target) -> dict[str, str]:
+    return {**os.environ, "KUBECONFIG": os.path.abspath(target.kubeconfig)} if target.kubeconfig else dict(os.environ)
+
+
+def _target_or_refusal(options: GlobalOptions) -> Target:
+    """Resolve the cluster. If that fails, return a kubeconfig that prints why, since the program may need none."""
+    try:
+        return target_of(options)
+    except CliError as error:
+        from pathlib import Path
+
+        from minik8s.cluster.state.environment import refusing_kubeconfig
+        from minik8s.cluster.state.home import write
+        from minik8s.cluster.state.target import Target
+
+        path = Path(selection.root(), ".no-cluster")
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        write(path, refusing_kubeconfig(f"mk8s: {error}"))
+        return Target(kubeconfig=str(path))

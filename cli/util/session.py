@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_error
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state import origin, selection
+from minik8s.cluster.state import target
 from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
 from minik8s.componentbase.formats.reader import ReadError
 
@@ -59,34 +59,28 @@ def one_name(options: GlobalOptions) -> str:
     return words[0]
 
 
-def kubeconfig_path(options: GlobalOptions) -> str | None:
-    """Return the kubeconfig path: ``--kubeconfig``, else that of ``--cluster-name``, else the local cluster's unless
-    $KUBECONFIG is set.
-
-    None tells the client library to use $KUBECONFIG or ``~/.kube/config``.
-    """
-    if options.kubeconfig:
-        return options.kubeconfig
-    if os.environ.get("KUBECONFIG") and not options.cluster_name:
-        return None
-    home = os.environ.get("MK8S_HOME") or os.path.expanduser("~/.mk8s")
+def target_of(options: GlobalOptions) -> target.Target:
+    """Return the cluster that the flags and the environment name. Raises CliError unless that is exactly one."""
     try:
-        name = selection.cluster(options.cluster_name or None, "--cluster-name")
+        overridden = bool(options.server or options.cluster)
+        return target.resolve(options.cluster_name, options.kubeconfig, options.context, overridden=overridden)
     except ClusterError as error:
-        if os.path.exists(os.path.expanduser("~/.kube/config")):
-            return None
         raise CliError(str(error)) from None
-    local = os.path.join(home, name, "kubeconfig")
-    if name == selection.COMPOSE and not os.path.exists(local) and (of_clone := selection.clone_kubeconfig()):
-        return of_clone
-    if options.cluster_name and not os.path.exists(local):
-        raise CliError(
-            f"there is no cluster {options.cluster_name} in {home}; 'mk8s up --name {options.cluster_name}' starts it"
-        )
-    folder = os.path.dirname(local)
-    if original := origin.original(folder):  # its kubeconfig still leads there
-        raise CliError(f"cluster {name} is a copy of {original} and is not running; start it: mk8s up --name {name}")
-    return local if os.path.exists(local) else None
+
+
+def kubeconfig_path(options: GlobalOptions) -> str | None:
+    """Return the file of :func:`target_of`, for a command that edits it. None stands for kubectl's rules."""
+    try:
+        return target.kubeconfig_file(options.cluster_name, options.kubeconfig)
+    except ClusterError as error:
+        raise CliError(str(error)) from None
+
+
+def _load_config(options: ConnectionOptions) -> Config:
+    from minik8s.cli.util.clientconfig import load_config
+
+    resolved = target_of(options)
+    return load_config(options, resolved.kubeconfig, resolved.context)
 
 
 class Session:
@@ -104,9 +98,7 @@ class Session:
 
     @cached_property
     def config(self) -> Config:
-        from minik8s.cli.util.clientconfig import load_config
-
-        return load_config(self.options, kubeconfig_path(self.options))
+        return _load_config(self.options)
 
     @cached_property
     def namespace(self) -> str:
@@ -158,6 +150,8 @@ def concurrent(
         async def on_loop() -> _T:
             inner = Session(session.options, concurrent=True)
             inner.warned = session.warned
+            if "config" in session.__dict__:  # a cluster that starts or stops meanwhile must not change the target
+                inner.config = session.config
             try:
                 return await part(inner, *args, **kwargs)
             finally:
@@ -245,7 +239,6 @@ def execute(command: Command, options: ConnectionOptions) -> int:
 
 def format_error(error: Exception, options: ConnectionOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
-    from minik8s.cli.util.clientconfig import load_config
     from minik8s.componentbase.auth.kubeconfig import ConfigError, NoKubeconfig
     from minik8s.kubeclient.rest import ApiError
     from minik8s.kubeclient.wire import TransportError
@@ -253,7 +246,7 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
     if isinstance(error, ApiError) and error.code == 401:
         from minik8s.cluster.certs import validity
 
-        config = load_config(options, kubeconfig_path(options))
+        config = _load_config(options)
         clock_problem = validity.of_connection(error, config.ca, config.cert)
         return "\n".join(filter(None, (format_api_error(error), clock_problem)))
     if isinstance(error, ApiError):
@@ -267,7 +260,7 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
     if isinstance(error, TransportError):
         from minik8s.cluster.certs import validity
 
-        config = load_config(options, kubeconfig_path(options))
+        config = _load_config(options)
         server = config.server
         reason = str(error) or type(error).__name__
         message = f"error: the server {server} cannot be reached: {reason}"

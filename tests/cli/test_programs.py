@@ -24,8 +24,10 @@ def write_kubeconfig(path: Path, *names: str) -> None:
 @pytest.fixture(autouse=True)
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write_kubeconfig(tmp_path / ".kube/config", "production")
-    write_kubeconfig(tmp_path / "clusters/default/kubeconfig", "local", "learner")
-    write_kubeconfig(tmp_path / "clusters/second/kubeconfig", "second")
+    write_kubeconfig(tmp_path / "clusters/default/kubeconfig", "mk8s-default", "learner")
+    write_kubeconfig(tmp_path / "clusters/second/kubeconfig", "mk8s-second")
+    for name in ("default", "second"):
+        (tmp_path / "clusters" / name / "cluster.json").touch()
     monkeypatch.delenv("KUBECONFIG", raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("MK8S_HOME", str(tmp_path / "clusters"))
@@ -48,12 +50,12 @@ def test_plugin_gets_the_local_cluster_unless_kubeconfig_is_set(tmp_path: Path, 
 @pytest.mark.parametrize(
     ("flags", "variable", "cluster"),
     [
-        ([], "", "local"),
+        ([], "", "mk8s-default"),
         (["--context=learner"], "", "learner"),
-        (["--cluster-name=second"], "", "second"),
+        (["--cluster-name=second"], "", "mk8s-second"),
         ([], ".kube/config", "production"),
-        (["--cluster-name=second"], ".kube/config", "second"),
-        (["--kubeconfig=clusters/second/kubeconfig"], ".kube/config", "second"),
+        (["--cluster-name=second"], ".kube/config", "mk8s-second"),
+        (["--kubeconfig=clusters/second/kubeconfig"], ".kube/config", "mk8s-second"),
     ],
 )
 def test_editor_and_diff_get_the_selected_cluster(tmp_path: Path, monkeypatch, flags, variable, cluster) -> None:

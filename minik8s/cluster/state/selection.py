@@ -11,6 +11,9 @@ import minik8s
 from minik8s.cluster import ClusterError
 
 DEFAULT = "default"
+DEFAULT_ROOT = "~/.mk8s"
+#: The directory in ``$MK8S_HOME`` that has the homes of temporary clusters.
+TEMPORARY = ".temporary"
 #: The name of the cluster that ``docker compose up`` runs in a clone, unless one in ``$MK8S_HOME`` has it.
 COMPOSE = "compose"
 #: The cluster of ``mk8s learn``.
@@ -19,6 +22,28 @@ COURSE = "course"
 CLONE_VARIABLE = "MK8S_CLONE"
 #: Set in the container in which a command runs beside the data of a Compose cluster.
 TOOLBOX_VARIABLE = "MK8S_TOOLBOX"
+
+
+class AmbiguousCluster(ClusterError):
+    """There are several local clusters, and the command names none."""
+
+
+def root() -> str:
+    """Return the directory that holds all clusters: ``$MK8S_HOME``, by default ``~/.mk8s``."""
+    return os.path.abspath(os.path.expanduser(os.environ.get("MK8S_HOME") or DEFAULT_ROOT))
+
+
+def is_temporary(folder: str) -> bool:
+    """Return whether this ``MK8S_HOME`` is that of a test or of ``mk8s with``."""
+    return os.path.basename(os.path.dirname(folder)) == TEMPORARY
+
+
+def names(folder: str) -> list[str]:
+    """List the clusters in an ``MK8S_HOME``, running or not."""
+    try:
+        return sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
+    except OSError:
+        return []
 
 
 def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = False) -> str:
@@ -31,22 +56,19 @@ def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = Fal
         return named
     if _is_in_course():
         return COURSE
-    folder = os.path.abspath(os.path.expanduser(os.environ.get("MK8S_HOME") or "~/.mk8s"))
-    try:
-        names = sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
-    except OSError:
-        names = []
-    may_be_the_clone = not also_stopped and COMPOSE not in names and clone_kubeconfig()
-    if may_be_the_clone and not any(_is_running(f"{folder}/{name}") for name in names):
+    folder = root()
+    existing = names(folder)
+    may_be_the_clone = not also_stopped and COMPOSE not in existing and not is_temporary(folder) and clone_kubeconfig()
+    if may_be_the_clone and not any(_is_running(f"{folder}/{name}") for name in existing):
         return COMPOSE
-    if len(names) > 1 and not also_stopped:
-        names = [name for name in names if _is_running(f"{folder}/{name}")] or names
-    if DEFAULT in names or not names:
+    if len(existing) > 1 and not also_stopped:
+        existing = [name for name in existing if _is_running(f"{folder}/{name}")] or existing
+    if DEFAULT in existing or not existing:
         return DEFAULT
-    if len(names) == 1:
-        return names[0]
-    choices = "".join(f"\n  {flag} {name}" for name in names)
-    raise ClusterError(f"there are several clusters; say which one you mean:{choices}")
+    if len(existing) == 1:
+        return existing[0]
+    choices = "".join(f"\n  {flag} {name}" for name in existing)
+    raise AmbiguousCluster(f"there are several clusters; say which one you mean:{choices}")
 
 
 def for_up() -> str:
