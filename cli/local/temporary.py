@@ -18,6 +18,7 @@ from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, 
 from minik8s.cluster.operations import apifaults, temporary
 from minik8s.cluster.operations.up import Result
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.environment import isolated
 from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
@@ -73,7 +74,7 @@ def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> i
                 return code
         if options.faults is not None:
             return _run_with_faults(cluster, options.faults, options, command, flags)
-        return run(command, {**os.environ, **cluster.environment})
+        return run(command, isolated(cluster.environment))
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)  # do not leave the cluster half removed
         cluster.stop()
@@ -87,7 +88,7 @@ def _run_with_faults(
     spared = faultflags.spared(options)
     asyncio.run(client.configure(str(seed), spared, rates=faultflags.rates(options, faultflags.ALL_KINDS)))
     print(f"faults are enabled for this cluster with --faults={seed}", file=sys.stderr)
-    code = run(command, {**os.environ, **cluster.environment})
+    code = run(command, isolated(cluster.environment))
     try:
         statuses = asyncio.run(client.call("GET"))
         faults = asyncio.run(client.log())

@@ -20,6 +20,7 @@ from pathlib import Path
 import minik8s
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
+from minik8s.cluster.state.environment import isolated
 from minik8s.componentbase.host import programs
 from minik8s.learn import CourseError, Verdict, _calls, _carryover
 from minik8s.learn.buildspec import Build
@@ -201,7 +202,7 @@ def start_cluster(course: Course, files: Mapping[str, bytes]) -> str:
         (source / "minik8s" / build.file).write_bytes(code + logging.encode())
     # The supervisor, and so every component, runs the package that starts it.
     paths = filter(None, [str(source), os.environ.get("PYTHONPATH")])
-    environment = os.environ | course.environment | {"PYTHONPATH": os.pathsep.join(paths)}
+    environment = isolated(course.environment) | {"PYTHONPATH": os.pathsep.join(paths)}
     try:
         command = [sys.executable, "-P", "-c", _START_CLUSTER]
         up = programs.run(command, env=environment, timeout=None)

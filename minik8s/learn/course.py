@@ -25,6 +25,7 @@ from minik8s.cluster.operations import stalecode, up
 from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure, selection
+from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.cluster.state.home import Home, flock
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import installation, statefile, system
@@ -147,12 +148,7 @@ class Course:
     @property
     def environment(self) -> dict[str, str]:
         """The variables that point ``mk8s`` and kubectl at the course's cluster."""
-        return {
-            "MK8S_COURSE": str(self.folder),
-            "MK8S_HOME": str(self._state),
-            "KUBECONFIG": str(self.home.kubeconfig),
-            "KUBECACHEDIR": str(self._state / "kubectl"),
-        }
+        return {"MK8S_COURSE": str(self.folder), **naming(self.home.kubeconfig, self._state)}
 
     @property
     def is_activated(self) -> bool:
@@ -167,16 +163,18 @@ class Course:
         self._state.mkdir(mode=0o700, parents=True, exist_ok=True)
         programs.mkdir(exist_ok=True)
         statefile.write(programs / "mk8s", f'#!/bin/sh\nexec {_program()} "$@"\n'.encode(), mode=0o755)
-        names = [*self.environment, "PATH", "PS1"]
+        names = [*self.environment, *OTHER_CLUSTER_VARIABLES, "PATH", "PS1"]
         lines = [
             'if [ -z "${MK8S_COURSE_PROMPT-}" ]; then',
             *(f'  _MK8S_OLD_{name}="${{{name}-}}"' for name in names),
             '  MK8S_COURSE_PROMPT=1 PS1="(course) ${PS1-}"',
             "  deactivate_course() {",  # a virtual environment has a function named deactivate
             *(f'    {name}="$_MK8S_OLD_{name}"; [ -n "${name}" ] || unset {name}' for name in names),
+            *(f'    [ -z "${{{name}-}}" ] || export {name}' for name in OTHER_CLUSTER_VARIABLES),
             "    unset MK8S_COURSE_PROMPT; unset -f deactivate_course",
             "  }",
             "fi",
+            f"unset {' '.join(OTHER_CLUSTER_VARIABLES)}",
             *(f"export {name}={shlex.quote(value)}" for name, value in self.environment.items()),
             f'export PATH={shlex.quote(str(programs))}:"$PATH"',
             'cd "$MK8S_COURSE"',

@@ -15,6 +15,7 @@ from minik8s.apimachinery import meta
 from minik8s.cluster.certs.kubeconfig import Access, render
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes import control
+from minik8s.cluster.state import environment
 from minik8s.cluster.state.home import write
 from minik8s.componentbase.net import relay, socketerror
 from minik8s.operatorcheck import CheckError
@@ -29,8 +30,6 @@ _TMP = Path("/tmp")
 _HOSTS = Path("/etc/hosts")
 _CERTIFICATES = _TMP / "k8s-webhook-server/serving-certs"
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
-#: They would lead the operator to another cluster, or through a proxy that does not know ours.
-_NOT_INHERITED = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT", "KUBERNETES_MASTER")
 _LOOPBACK = ("127.0.0.1", "localhost")
 
 
@@ -132,17 +131,16 @@ class Host:
             self._root.write(Path("/", os.path.expanduser("~"), ".kube/config"), kubeconfig)
 
         stored = {ref: version.obj for ref, version in self._observer.recorder.objects.items()}
-        variables = {**self._setup.environment(stored), **os.environ}
+        named = environment.naming(self._folder / "operator.kubeconfig", self._observer.home.path.parent)
+        variables = environment.isolated(named, {**self._setup.environment(stored), **os.environ})
         direct = ",".join(
             filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), *_LOOPBACK, *API_NAMES))
         )
         variables |= {
-            "KUBECONFIG": str(self._folder / "operator.kubeconfig"),
             "TMPDIR": str(_TMP if self._root else self._folder / "tmp"),
             "NO_PROXY": direct,
             "no_proxy": direct,
         }
-        variables = {name: value for name, value in variables.items() if name not in _NOT_INHERITED}
         if self._in_cluster:
             variables |= {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(urlsplit(url).port)}
         takes_arguments = self._root and self._setup.takes_arguments(self._command)

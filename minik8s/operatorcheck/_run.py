@@ -63,7 +63,7 @@ class Observer:
         self.recorder = Recorder(home)
         self.proxy = Proxy(home, folder)
         self.resources: list[discovery.ApiResource] = []
-        self._home = home
+        self.home = home
         self._kinds: dict[tuple[str, str], str] = {}
 
     async def start(self) -> None:
@@ -83,7 +83,7 @@ class Observer:
         return self._kinds.get((call.group, call.plural), call.plural)
 
     def component_pids(self) -> list[int]:
-        records = (pidfile.load(self._home.run / f"{name}.pid") for name in self._home.processes_recorded())
+        records = (pidfile.load(self.home.run / f"{name}.pid") for name in self.home.processes_recorded())
         return [record.pid for record in records if record]
 
     async def calm(self) -> None:

@@ -218,10 +218,6 @@ class SimulatedCluster(Cluster):
         """The API server's address for real programs."""
         return self._bridge.url
 
-    @property
-    def _cluster_variables(self) -> dict[str, str]:
-        return {"KUBECONFIG": str(self.kubeconfig), "KUBECACHEDIR": str(self._simulation.folder / "kubectl")}
-
     @cached_property
     def _store(self) -> Client:
         return Client(Config(self._simulation.topology.store_urls[0]), user_agent="mk8s-snapshot")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from minik8s import USE_WSL
+from minik8s.testing.plugin import providing
 
 if TYPE_CHECKING:
     from minik8s.simulation.cluster import SimulatedCluster
@@ -65,7 +66,7 @@ def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedClus
             f"@pytest.mark.simulation takes the keywords {', '.join(_ARGUMENTS)}, not {unexpected}", pytrace=False
         )
     cluster = _start(request.config, arguments, [str(request.config.cwd_relative_nodeid(request.node.nodeid))])
-    with cluster:
+    with cluster, providing(request.config, cluster):
         yield cluster
 
 

@@ -26,6 +26,7 @@ from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN
 from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state.environment import isolated, naming
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs, system
@@ -223,12 +224,13 @@ class Cluster:
 
     @property
     def environment(self) -> dict[str, str]:
-        """The current environment plus the variables that point kubectl and ``mk8s`` at this cluster."""
-        return {**os.environ, **self._cluster_variables}
+        """The current environment, with the variables that name this cluster, and without those that name another."""
+        return isolated(self._cluster_variables)
 
     @property
     def _cluster_variables(self) -> dict[str, str]:
-        return self.own.environment if self.own else {"KUBECONFIG": str(self.kubeconfig)}
+        assert self._kept
+        return naming(self.kubeconfig, self._kept.folder)
 
     def kubectl(self, *arguments: str, input: str = "", timeout: float = 120.0) -> str:
         """Run kubectl, or ``mk8s`` if it is not installed, and return its output. Raises KubectlError on failure."""
@@ -245,7 +247,7 @@ class Cluster:
 
     def _mk8s(self) -> tuple[Names, dict[str, str]]:
         """Return the command prefix and the environment that run ``mk8s`` against this cluster."""
-        return [sys.executable, "-P", "-m", "minik8s"], {**environment(), **self._cluster_variables}
+        return [sys.executable, "-P", "-m", "minik8s"], isolated(self._cluster_variables, environment())
 
     @contextlib.contextmanager
     def port_forward(self, target: str, port: int | str) -> Iterator[int]:

@@ -1,7 +1,9 @@
 """Copies one context of the user's kubeconfig to its own file, so that every client finds only that cluster."""
 
 import os
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 import orjson
 
@@ -9,14 +11,29 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import write
 from minik8s.componentbase.auth.kubeconfig import merged
 
+#: In a pytest run that has replaced ``$KUBECONFIG``, the files that the developer's clients would read.
+ORIGINAL_KUBECONFIG = "MK8S_ORIGINAL_KUBECONFIG"
+
+
+def files(variables: Mapping[str, str] = os.environ) -> list[str]:
+    """List the kubeconfig files that kubectl reads in an environment."""
+    listed = [path for path in variables.get("KUBECONFIG", "").split(os.pathsep) if path]
+    return listed or [os.path.expanduser("~/.kube/config")]
+
+
+def load(paths: list[str]) -> dict[str, Any]:
+    """Merge those of the kubeconfig files that exist."""
+    return merged([path for path in paths if os.path.exists(path)])
+
 
 def kubeconfig(context: str, folder: Path) -> Path:
     """Write a kubeconfig with only this context into ``folder`` and return its path. Raises ClusterError if the context
     is unknown.
     """
-    paths = [path for path in os.environ.get("KUBECONFIG", "").split(os.pathsep) if path]
-    paths = paths or [os.path.expanduser("~/.kube/config")]
-    config = merged([path for path in paths if os.path.exists(path)])
+    config = load(files())
+    is_defined = any(entry["name"] == context for entry in config["contexts"])
+    if not is_defined and (original := os.environ.get(ORIGINAL_KUBECONFIG)):
+        config = load(original.split(os.pathsep))
     contexts = {entry["name"]: entry for entry in config["contexts"]}
     if context not in contexts:
         raise ClusterError(f"your kubeconfig has no context {context!r} (it has: {', '.join(contexts) or 'none'})")

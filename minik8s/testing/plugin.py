@@ -3,6 +3,7 @@
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ import pytest
 from minik8s import USE_WSL
 
 if TYPE_CHECKING:
+    from minik8s.testing._environment import RunEnvironment
     from minik8s.testing.clock import Clock
     from minik8s.testing.cluster import Cluster
     from minik8s.testing.faultrun import FaultRun
@@ -33,8 +35,17 @@ _MARKER = (
     "provider=None, kubernetes_version=None): the configuration of this test's cluster fixture"
 )
 
-#: The kubeconfig of the cluster that the ``cluster`` fixture currently provides.
-_current_kubeconfig = pytest.StashKey[str]()
+_START_EARLY = "mk8s_start_before_collection"
+#: The fixtures that provide a cluster, and the modules that define them.
+_PROVIDERS = {"cluster": __name__, "simulated_cluster": "minik8s.simulation.plugin"}
+
+#: The environment before any ``conftest.py`` has changed it.
+_inherited = pytest.StashKey[dict[str, str]]()
+_run_environment: "pytest.StashKey[RunEnvironment]" = pytest.StashKey()
+#: Why no test of this run may start.
+_refusal = pytest.StashKey[str]()
+#: The cluster that was started before collection.
+_early_cluster: "pytest.StashKey[Cluster]" = pytest.StashKey()
 _fault_run: "pytest.StashKey[FaultRun]" = pytest.StashKey()
 
 
@@ -88,13 +99,55 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="who gets the random faults: the programs under test, or the cluster's own components, "
         "which are also paused",
     )
+    parser.addini(
+        _START_EARLY,
+        "start the cluster before any conftest.py or test is imported, for code that loads its kubeconfig at import",
+        type="bool",
+        default=False,
+    )
 
 
-def pytest_load_initial_conftests(args: list[str]) -> None:
-    """Give a bare ``--mk8s-faults`` a seed, so that all workers agree and a following path is not taken for one."""
+def pytest_load_initial_conftests(args: list[str], early_config: pytest.Config) -> None:
+    """Give a bare ``--mk8s-faults`` a seed, so that all workers agree and a following path is not taken for one. Start
+    the cluster if it is wanted before collection.
+    """
+    early_config.stash[_inherited] = dict(os.environ)
+    options = early_config.known_args_namespace
     if "--mk8s-faults" in args:
-        seed = os.environ.setdefault("MK8S_FAULT_SEED", str(int.from_bytes(os.urandom(3))))
-        args[:] = [f"--mk8s-faults={seed}" if word == "--mk8s-faults" else word for word in args]
+        options.mk8s_faults = os.environ.setdefault("MK8S_FAULT_SEED", str(int.from_bytes(os.urandom(3))))
+        args[:] = [f"--mk8s-faults={options.mk8s_faults}" if word == "--mk8s-faults" else word for word in args]
+    if early_config.getini(_START_EARLY) and not options.help:
+        _start_early(early_config, options)
+
+
+def _start_early(config: pytest.Config, options: Any) -> None:
+    if sys.platform == "win32":
+        raise pytest.UsageError(USE_WSL)
+    if getattr(options, "mk8s_simulate", False):
+        raise pytest.UsageError(f"--mk8s-simulate cannot go with {_START_EARLY}; pass -o {_START_EARLY}=false")
+    from minik8s.cluster import ClusterError
+    from minik8s.testing.cluster import Cluster
+
+    _environment(config).is_for_all_tests = True
+    try:
+        running = config.stash[_early_cluster] = Cluster(**_arguments(options, {}))
+    except ClusterError as error:
+        raise pytest.UsageError(f"{_START_EARLY}: {error}") from None
+    config.add_cleanup(running.close)
+    stack = ExitStack()
+    stack.enter_context(providing(config, running))
+    config.add_cleanup(stack.close)
+
+
+def _arguments(options: Any, shape: dict[str, Any]) -> dict[str, Any]:
+    """Return the arguments of ``Cluster`` for a marker's arguments and the command line's options."""
+    if options.mk8s_context:
+        return {"context": options.mk8s_context}
+    if options.mk8s_provider:
+        shape = {"provider": options.mk8s_provider, **shape}
+    if options.mk8s_kubernetes_version is not None:
+        shape = {"kubernetes_version": options.mk8s_kubernetes_version, **shape}
+    return shape if options.mk8s_faults is None else {**shape, "faults": True}
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:
@@ -170,18 +223,17 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
 
     from minik8s.testing.cluster import Cluster
 
-    context = request.config.getoption("--mk8s-context")
     started: dict[str, Cluster] = {}
 
     def get(shape: dict[str, Any]) -> Cluster:
-        if provider := request.config.getoption("--mk8s-provider"):
-            shape = {"provider": provider, **shape}
-        if (version := request.config.getoption("--mk8s-kubernetes-version")) is not None:
-            shape = {"kubernetes_version": version, **shape}
-        if context:
-            shape = {"context": context}
-        elif _seed(request.config) is not None:
-            shape = {**shape, "faults": True}
+        shape = _arguments(request.config.option, shape)
+        if early := request.config.stash.get(_early_cluster, None):
+            if shape != _arguments(request.config.option, {}):
+                problem = (
+                    f"with {_START_EARLY}, all tests share one cluster: remove the arguments of the cluster marker"
+                )
+                pytest.fail(problem, pytrace=False)
+            return early
         key = repr(sorted(shape.items()))
         if key not in started:
             started[key] = Cluster(**shape)
@@ -197,13 +249,12 @@ def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]
     """A running Kubernetes cluster, shared by the session, with methods such as ``apply``, ``wait_for``, ``kubectl``
     and ``kill``.
     """
-    from minik8s.testing import clients
-
+    environment = _environment(request.config)
+    environment.is_for_all_tests |= not _takes_cluster(request._pyfuncitem)  # by a name that was computed
+    environment.activate()  # also if the start fails
     running = _clusters(getattr(request, "param", {}))
-    request.config.stash[_current_kubeconfig] = str(running.kubeconfig)
-    clients.point_at(str(running.kubeconfig))
-    yield running
-    del request.config.stash[_current_kubeconfig]
+    with providing(request.config, running):
+        yield running
 
 
 @pytest.fixture
@@ -261,29 +312,102 @@ def httpx_client(cluster: "Cluster") -> Any:
 
 def uses_cluster_fixture(item: pytest.Item) -> bool:
     """Return whether a test uses this plugin's ``cluster`` fixture, directly or through an override."""
-    definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {}).get("cluster", ())
+    return _is_ours("cluster", _definitions(item).get("cluster", ()))
+
+
+def _definitions(item: pytest.Item) -> dict[str, Sequence[Any]]:
+    """Return the definitions of each fixture that a test takes, the innermost last."""
+    return getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {})
+
+
+def _is_ours(name: str, definitions: Sequence[Any]) -> bool:
+    """Return whether a fixture is ours, or an override that takes ours."""
     for definition in reversed(definitions):
-        if definition.func.__module__ == __name__:
+        if definition.func.__module__ == _PROVIDERS[name]:
             return True
-        if "cluster" not in definition.argnames:
+        if name not in definition.argnames:
             return False
     return False
 
 
+def _takes_cluster(item: pytest.Item) -> bool:
+    """Return whether a test gets a real or simulated cluster: as an argument, or by ``request.getfixturevalue``."""
+    definitions = _definitions(item)
+    if any(_is_ours(name, definitions.get(name, ())) for name in _PROVIDERS):
+        return True
+    functions = [getattr(item, "function", None), *(each.func for group in definitions.values() for each in group)]
+    codes = [code for function in functions if (code := getattr(function, "__code__", None))]
+    constants = [constant for code in codes if "getfixturevalue" in code.co_names for constant in code.co_consts]
+    if not constants:
+        return False
+    parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    pending = [name for name in (*constants, *parameters) if isinstance(name, str)]
+    for name in pending:  # it grows by the arguments of each fixture
+        requested = item.session._fixturemanager.getfixturedefs(name, item) or ()
+        if name in _PROVIDERS and _is_ours(name, requested):
+            return True
+        pending += {argument for each in requested for argument in each.argnames} - set(pending)
+    return False
+
+
+def _environment(config: pytest.Config) -> "RunEnvironment":
+    """Return the run's environment. From the first call, it no longer names the developer's clusters."""
+    if _run_environment not in config.stash:
+        from minik8s.testing._environment import RunEnvironment
+
+        config.stash[_run_environment] = RunEnvironment(config.stash.get(_inherited, dict(os.environ)))
+        config.add_cleanup(config.stash[_run_environment].close)
+    return config.stash[_run_environment]
+
+
+def providing(config: pytest.Config, cluster: "Cluster") -> AbstractContextManager[None]:
+    """Name a fixture's cluster in the environment of the tests that take it, during the block."""
+    return _environment(config).providing(cluster)
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """If a selected test takes a cluster, hide the developer's clusters for the rest of the run."""
+    config = session.config
+    if sys.platform == "win32" or config.option.collectonly or not any(map(_takes_cluster, session.items)):
+        return
+    from minik8s.testing._environment import loaded_server
+
+    is_hidden = _run_environment in config.stash
+    _environment(config)
+    if not is_hidden and (server := loaded_server(config.stash.get(_inherited, dict(os.environ)))):
+        config.stash[_refusal] = (
+            f"minik8s: a module loaded your own kubeconfig at import, so these tests would reach {server}. "
+            f"Set {_START_EARLY} = true in pytest's configuration, to give it the test cluster. "
+            "If you do mean that cluster, load its kubeconfig by name in a fixture."
+        )
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Stop a run whose modules have loaded the developer's kubeconfig, before any fixture has used it."""
+    if refusal := item.config.stash.get(_refusal, ""):
+        item.session.shouldfail = "the tests would reach your own cluster"
+        pytest.fail(refusal, pytrace=False)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
-    """Point $KUBECONFIG at the cluster while a test that uses it runs, and restore it afterwards."""
-    if sys.platform == "win32" or not uses_cluster_fixture(item):
-        return (yield)
-    from minik8s.testing import clients
+    """Name the cluster in the environment of a test that takes one, and in no other test's."""
+    if environment := item.config.stash.get(_run_environment, None):
+        if environment.is_for_all_tests or _takes_cluster(item):
+            environment.activate()
+        else:
+            environment.deactivate()
+    return (yield)
 
-    before = os.environ.get("KUBECONFIG")
-    if _current_kubeconfig in item.config.stash:  # otherwise the fixture sets it, before its dependents run
-        clients.point_at(item.config.stash[_current_kubeconfig])
-    try:
+
+@pytest.hookimpl(wrapper=True)
+def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[object]", request: pytest.FixtureRequest) -> Iterator[None]:
+    """Tear a fixture down against the cluster that it was set up against, whichever test is the last."""
+    if _run_environment not in request.config.stash:
         return (yield)
-    finally:
-        clients.point_at(before)
+    with request.config.stash[_run_environment].setting_up(fixturedef.addfinalizer):
+        return (yield)
 
 
 def _cluster_of(item: pytest.Item) -> Any:

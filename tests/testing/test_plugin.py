@@ -50,8 +50,8 @@ def test_no_pod_is_left_of_others(cluster, namespace):
     assert cluster.list("pods") == []
     assert os.environ["KUBECONFIG"] == str(cluster.kubeconfig) != os.environ["MINE"]
 
-def test_others_find_what_they_would_find():
-    assert os.environ["KUBECONFIG"] == os.environ["MINE"]
+def test_others_do_not_find_the_developers_cluster():
+    assert "mk8s-no-cluster" in open(os.environ["KUBECONFIG"]).read()
 """
 
 THEIRS = """
@@ -67,7 +67,9 @@ def cluster(request):
 
 
 def run(command: list[str], project: Path, **variables: str) -> "subprocess.CompletedProcess[str]":
-    environment = {k: v for k, v in os.environ.items() if not k.startswith(("PYTEST", "PYTHONPATH", "KUBECONFIG"))}
+    environment = {
+        k: v for k, v in os.environ.items() if not k.startswith(("PYTEST", "PYTHONPATH", "KUBECONFIG", "MK8S_ORIGINAL"))
+    }
     return subprocess.run(
         command, cwd=project, env={**environment, **variables}, capture_output=True, text=True, timeout=300, check=False
     )

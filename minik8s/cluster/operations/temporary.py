@@ -25,6 +25,8 @@ from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.operations.up import up
 from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.environment import naming
 from minik8s.cluster.state.home import Home, root
 
 if TYPE_CHECKING:
@@ -67,13 +69,7 @@ class Temporary:
     @property
     def environment(self) -> dict[str, str]:
         """The environment variables that point kubectl, ``mk8s`` and other programs at this cluster."""
-        # kubectl caches discovery by server address, which the next cluster may reuse.
-        cache = str(self.kept.folder / "kubectl")
-        return {
-            "KUBECONFIG": str(self.home.kubeconfig),
-            "MK8S_HOME": str(self.kept.folder),
-            "KUBECACHEDIR": cache,
-        }
+        return naming(self.home.kubeconfig, self.kept.folder)
 
     def stop(self) -> None:
         self.kept.end()
@@ -97,7 +93,8 @@ def start(
 
 def create_home() -> TemporaryHome:
     """Create a temporary MK8S_HOME directory, and start the reaper process that removes it when this process exits."""
-    parent = root() / ".temporary"
+    # Inside a temporary home it goes beside that one, which may be removed first.
+    parent = root().parent if selection.is_temporary(str(root())) else root() / selection.TEMPORARY
     parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _Lock(parent):  # or another reaper could find this home before it is locked
         folder = Path(tempfile.mkdtemp(dir=parent, prefix=""))
