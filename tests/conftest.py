@@ -24,6 +24,7 @@ pytest_plugins = [
     "tests.hostile",
     "tests.interrupts",
     "tests.needs",
+    "tests.production",
     "tests.seeds",
     "tests.selection",
     "tests.timeouts",
@@ -33,6 +34,8 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 # Our children only exec. With fork support, gRPC restarts its threads in a forked child, and they abort the child when
 # its descriptors are closed.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+# No test writes into the user's image cache, or finds another test's layers there. Tests of the cache name their own.
+os.environ["MK8S_IMAGE_CACHE"] = "off"
 #: A run whose tests take more seconds than this in total ends with a list of its slowest files.
 _SUMMARY_THRESHOLD = 120
 
@@ -65,8 +68,7 @@ def pytest_configure(config: pytest.Config) -> None:
     folder = tempfile.mkdtemp(prefix="mk8s-kubectl-cache-")
     os.environ["KUBECACHEDIR"] = folder
     config.add_cleanup(lambda: shutil.rmtree(folder, ignore_errors=True))
-    starts_workers = config.getoption("numprocesses", None)
-    if starts_workers and (binary := kubectls.behind_dispatcher()):
+    if not hasattr(config, "workerinput") and (binary := kubectls.behind_dispatcher()):
         os.chmod(folder, 0o755)  # some tests run as another user
         os.symlink(binary, f"{folder}/kubectl")
         os.environ["PATH"] = os.pathsep.join([folder, os.environ["PATH"]])

@@ -10,10 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.testrunner.prerequisites import KUBECTL_VERSION
+
 
 @functools.cache
 def _default_version() -> str:
-    done = subprocess.run(["kubectl", "version", "--client", "-o", "json"], capture_output=True, text=True, check=False)
+    done = subprocess.run(["kubectl", *KUBECTL_VERSION], capture_output=True, text=True, check=False)
     try:
         return json.loads(done.stdout)["clientVersion"]["gitVersion"]
     except (ValueError, KeyError):

@@ -76,6 +76,8 @@ _UNITS = {
     "redis-server": "redis-server",
 }
 _OLDEST_KUBECTL = 27
+#: Even with ``--client``, gcloud's kubectl asks the current cluster for its version. These flags leave it none.
+KUBECTL_VERSION = ("version", "--client", "-o", "json", f"--kubeconfig={os.devnull}", "--server=http://127.0.0.1:1")
 #: Programs that are too old in Debian 12, and that Ubuntu lacks or names differently. Each has a package of its name.
 _FROM_DEBIAN_13 = ("docker-compose", "kubectl")
 #: The programs with which a package starts its services.
@@ -97,7 +99,7 @@ def is_available(program: str) -> bool:
     if path and program == "busybox":  # it is copied into images that have no C library
         return _output("ldd", path) is None
     if path and program == "kubectl":
-        minor = re.search(r'"gitVersion": "v1\.(\d+)', _output(path, "version", "--client", "-o", "json") or "")
+        minor = re.search(r'"gitVersion": "v1\.(\d+)', _output(path, *KUBECTL_VERSION) or "")
         return minor is not None and int(minor[1]) >= _OLDEST_KUBECTL
     return path is not None
 
