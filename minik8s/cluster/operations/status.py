@@ -10,6 +10,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.machines import adoption, storepeers
 from minik8s.cluster.operations import _crashes, _machines, faults, lockouts, stalecode
+from minik8s.cluster.operations._phases import journal
 from minik8s.cluster.operations.readiness import is_ready
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
@@ -101,6 +102,7 @@ async def collect(home: Home) -> Status:
     report = Status(home.name, str(kubeconfig.parent), str(kubeconfig), without=provider.limitations)
     if full_disk := provider.disk_problem():
         report.problems.append(full_disk)
+    report.problems += journal.unfinished(home)
     if not provider.is_running():
         report.problems.append(f"not running; start it with: {provider.start_command}")
         return report
