@@ -18,6 +18,7 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse
@@ -28,6 +29,9 @@ from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published._splice import SplicingRelay
 from minik8s.proxy.relay import TcpRelay, UdpRelay
+
+if TYPE_CHECKING:
+    from minik8s.proxy.published._udp import UdpEgress
 
 _MAPPING = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\|[\d.]+:\d+)*)")
 
@@ -97,7 +101,7 @@ async def run(options: Options) -> None:
     """Relay the published ports until cancelled; for a rootless cluster also its NodePorts and outbound traffic."""
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))  # a range of ports takes a socket for each
-    relays = []
+    relays: list[TcpRelay | UdpRelay | UdpEgress] = []
     server = HealthServer.from_options(options)
     listener = None
     if options.network:

@@ -76,9 +76,12 @@ class _Pump:
         self.finished = asyncio.Event()
         self.next_turn: asyncio.Handle | None = None
 
-    def run(self) -> None:
+    def cancel_next_turn(self) -> None:
         if self.next_turn is not None:
             self.next_turn.cancel()
+
+    def run(self) -> None:
+        self.cancel_next_turn()
         has_more = [self._advance(direction) for direction in self.directions]
         self.next_turn = asyncio.get_running_loop().call_soon(self.run) if any(has_more) else None
         if self.is_broken or all(direction.has_ended for direction in self.directions):
@@ -146,7 +149,7 @@ class SplicingRelay(TcpRelay):
             one, request = await _detach(client, stack)
             other, response = await _detach(backend, stack)
             pump = _Pump(_Direction(one, other, request), _Direction(other, one, response))
-            stack.callback(lambda: pump.next_turn and pump.next_turn.cancel())
+            stack.callback(pump.cancel_next_turn)
             for sock in (one, other):
                 self._poller.add(sock, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET, pump.run)
                 stack.callback(self._poller.remove, sock)

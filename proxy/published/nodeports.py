@@ -1,6 +1,7 @@
 """Publishes NodePorts and load-balancer addresses on the loopback of a host that has no route to the nodes."""
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable, Sequence
 
@@ -12,6 +13,8 @@ from minik8s.proxy.relay import TcpRelay, UdpRelay
 from minik8s.proxy.service import service_ports
 
 log = logging.getLogger(__name__)
+
+_RETRY_SECONDS = 2.0
 
 Listener = tuple[str, str, int]  # protocol, address, port
 #: Creates a relay to a node port, given the protocol and the port.
@@ -43,11 +46,14 @@ async def publish(kubeconfig: str, lead: Lead) -> None:
 
 
 async def _follow(services: Informer[v1.Service], changed: asyncio.Event, make_relay: Lead) -> None:
-    """Start and stop relays after each change of the Services. A listener that failed to open is not retried."""
+    """Start and stop relays after each change of the Services. A listener that failed to open is retried."""
     relays: dict[Listener, tuple[int, TcpRelay | UdpRelay | None]] = {}
     try:
         while True:
-            await changed.wait()
+            has_failures = any(relay is None for _, relay in relays.values())
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_RETRY_SECONDS if has_failures else None):
+                    await changed.wait()
             changed.clear()
             wanted = listeners(services.list())
             for listener, (node_port, relay) in list(relays.items()):
@@ -55,18 +61,21 @@ async def _follow(services: Informer[v1.Service], changed: asyncio.Event, make_r
                     del relays[listener]
                     if relay:
                         await relay.stop()
-            for listener in wanted.keys() - relays.keys():
-                relays[listener] = (wanted[listener], await _open(listener, make_relay(listener[0], wanted[listener])))
+            for listener, node_port in wanted.items():
+                is_retry = listener in relays
+                if not is_retry or relays[listener][1] is None:
+                    relays[listener] = (node_port, await _open(listener, make_relay(listener[0], node_port), is_retry))
     finally:
         await asyncio.gather(*(relay.stop() for _, relay in relays.values() if relay))
 
 
-async def _open(listener: Listener, relay: TcpRelay | UdpRelay) -> TcpRelay | UdpRelay | None:
+async def _open(listener: Listener, relay: TcpRelay | UdpRelay, is_retry: bool) -> TcpRelay | UdpRelay | None:
     """Start a relay and return it. If the port is in use, log that once and return None."""
     protocol, address, port = listener
     try:
         await relay.start(address, port)
     except OSError as error:
-        log.warning("cannot listen on %s:%d/%s: %s", address, port, protocol, error)
+        if not is_retry:
+            log.warning("cannot listen on %s:%d/%s: %s", address, port, protocol, error)
         return None
     return relay

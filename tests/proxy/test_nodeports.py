@@ -1,8 +1,16 @@
 """Tests for which NodePorts are published on the host's loopback."""
 
+import asyncio
+import errno
+import socket
 from typing import Any
+from unittest.mock import Mock
 
+from minik8s.proxy.published import nodeports
 from minik8s.proxy.published.nodeports import listeners
+from minik8s.proxy.relay import TcpRelay
+from tests.ports import free_port
+from tests.waiting import eventually_async
 
 
 def service(kind: str, ports: list[dict[str, Any]], **status: Any) -> dict[str, Any]:
@@ -24,3 +32,26 @@ def test_other_service_ports_are_not_published() -> None:
     inner = service("ClusterIP", [{"port": 80, "protocol": "TCP"}])
     unknown = service("NodePort", [{"port": 80, "nodePort": 30081, "protocol": "SCTP"}])
     assert listeners([inner, unknown]) == {}
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as sock:
+        return sock.connect_ex(("127.0.0.1", port)) != errno.ECONNREFUSED
+
+
+async def test_a_node_port_is_published_once_its_port_is_free(monkeypatch, caplog) -> None:
+    monkeypatch.setattr(nodeports, "_RETRY_SECONDS", 0.01)
+    port = free_port()
+    services = Mock(list=lambda: [service("NodePort", [{"port": 80, "nodePort": port, "protocol": "TCP"}])])
+    make_relay = Mock(side_effect=lambda *_: TcpRelay(Mock(choices=lambda _: [])))
+    changed = asyncio.Event()
+    changed.set()
+    following = asyncio.create_task(nodeports._follow(services, changed, make_relay))
+    try:
+        with socket.create_server(("127.0.0.1", port)):
+            await eventually_async(lambda: make_relay.call_count > 2)
+        await eventually_async(lambda: is_listening(port))
+        assert caplog.text.count("cannot listen") == 1
+    finally:
+        following.cancel()
+        await asyncio.gather(following, return_exceptions=True)
