@@ -1,16 +1,16 @@
 """Tests for which NodePorts are published on the host's loopback."""
 
 import asyncio
-import errno
 import socket
 from typing import Any
 from unittest.mock import Mock
 
+from minik8s.componentbase.net.relay import discard
 from minik8s.proxy.published import nodeports
 from minik8s.proxy.published.nodeports import listeners
 from minik8s.proxy.relay import TcpRelay
 from tests.ports import free_port
-from tests.waiting import eventually_async
+from tests.waiting import connected, eventually_async
 
 
 def service(kind: str, ports: list[dict[str, Any]], **status: Any) -> dict[str, Any]:
@@ -34,11 +34,6 @@ def test_other_service_ports_are_not_published() -> None:
     assert listeners([inner, unknown]) == {}
 
 
-def is_listening(port: int) -> bool:
-    with socket.socket() as sock:
-        return sock.connect_ex(("127.0.0.1", port)) != errno.ECONNREFUSED
-
-
 async def test_a_node_port_is_published_once_its_port_is_free(monkeypatch, caplog) -> None:
     monkeypatch.setattr(nodeports, "_RETRY_SECONDS", 0.01)
     port = free_port()
@@ -50,7 +45,9 @@ async def test_a_node_port_is_published_once_its_port_is_free(monkeypatch, caplo
     try:
         with socket.create_server(("127.0.0.1", port)):
             await eventually_async(lambda: make_relay.call_count > 2)
-        await eventually_async(lambda: is_listening(port))
+        reader, writer = await connected("127.0.0.1", port)
+        await discard(reader)  # until the relay, which has no endpoint, resets it
+        writer.close()
         assert caplog.text.count("cannot listen") == 1
     finally:
         following.cancel()
