@@ -45,7 +45,10 @@ def test_node_add_in_admin_declares_the_node(composed: Composed) -> None:
 def test_doctor_and_status_in_admin_describe_the_cluster_and_not_the_container(composed: Composed) -> None:
     def check() -> None:  # on a busy machine, a probe may time out
         output = in_admin("doctor && mk8s status")
-        assert output.startswith("ok       Docker engine\nok       cluster compose\n\nthe machine was not"), output
+        assert output.startswith("ok       Docker engine\nok       cluster compose\n"), output
+        assert "\nok       NetworkPolicy: " in output
+        assert "\nskipped  published port: ports are published on your machine" in output
+        assert "\nthe machine was not checked" in output
         assert output.endswith("exit 0\n"), output
         assert "export KUBECONFIG=$PWD/kubeconfig " in output
 
