@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         BackupRestoreOptions,
         BackupSaveOptions,
         NameOptions,
+        RotateCaOptions,
         StoreDeleteOptions,
         StoreRepairOptions,
     )
@@ -103,8 +104,8 @@ def _restore(options: BackupRestoreOptions) -> None:
         raise ClusterError(f"{options.file}: there is no such file")
     in_admin = selection.COMPOSE if selection.CLONE_VARIABLE in os.environ else ""
     home = Home(options.name or in_admin or backup.saved_name(options.file))
-    backup.restore(options.file, home, Progress(), replace=options.replace)
-    if selection.TOOLBOX_VARIABLE not in os.environ:
+    backup.restore(options.file, home, Progress(), replace=options.replace, dry_run=options.dry_run)
+    if selection.TOOLBOX_VARIABLE not in os.environ and not options.dry_run:
         place = f" in {home.path}" if home.exists() else ""
         print(f"cluster {home.name} is restored{place}; start it with: {provider_of(home).start_command}")
 
@@ -165,12 +166,12 @@ def _delete(options: StoreDeleteOptions) -> None:
     print(*(f"{key} deleted" for key in options.keys), sep="\n")
 
 
-def _rotate_ca(options: NameOptions) -> None:
+def _rotate_ca(options: RotateCaOptions) -> None:
     from minik8s.cluster.operations import rotation
 
     home = Home(selection.cluster(options.name))
-    others = rotation.rotate(home, Progress())
-    if selection.TOOLBOX_VARIABLE in os.environ:
+    others = rotation.rotate(home, Progress(), dry_run=options.dry_run)
+    if selection.TOOLBOX_VARIABLE in os.environ or options.dry_run:
         return
     print(f"cluster {home.name} has new keys: replace every copy of its kubeconfig, and save a new backup")
     if others:

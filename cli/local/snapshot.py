@@ -62,7 +62,12 @@ def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
         outcome = f"{_save(home, options.snapshot)} objects saved"
     else:
         saved = snapshots.load(home, options.snapshot)
-        outcome = f"{repair.restore_snapshot(home, saved, options.key, Progress())} objects changed"
+        count = repair.restore_snapshot(
+            home, saved, options.key, Progress(), name=options.snapshot, dry_run=options.dry_run
+        )
+        if options.dry_run:
+            return 0
+        outcome = f"{count} objects changed"
     print(f"snapshot {options.snapshot}: {outcome} in {time.monotonic() - began:.2f} s")
     return 0
 

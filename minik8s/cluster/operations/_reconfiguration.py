@@ -153,6 +153,3 @@ def _require_readable(spec: Spec, home: Home, progress: Progress) -> None:
             "restarts. Run up again, and rewrite the objects: mk8s get secrets -A -o json | mk8s replace -f -\n"
             f"If the key is lost for good: mk8s store delete {keys[0]} --name {home.name}"
         )
-
-
-stop_readers = _stop_readers  # until up.py calls apply

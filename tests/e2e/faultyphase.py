@@ -1,0 +1,42 @@
+"""Runs ``mk8s ARGUMENTS``, and fails or is killed once a phase has done its work.
+
+python -m tests.e2e.faultyphase fail|kill PHASE ALL,THE,PHASES ARGUMENTS...
+"""
+
+import dataclasses
+import os
+import signal
+import sys
+
+from minik8s.cli.__main__ import main
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations._phases import runner
+
+INJECTED = "an injected fault"
+
+
+def inject(fault, target, expected):
+    run = runner.run
+
+    def with_fault(phase):
+        def faulty():
+            phase.run()
+            print(INJECTED, flush=True)
+            if fault == "kill":
+                os.kill(os.getpid(), signal.SIGKILL)
+            raise ClusterError(f"{target} failed")
+
+        return dataclasses.replace(phase, run=faulty) if phase.name == target else phase
+
+    def run_with_fault(phases, *arguments, **options):
+        assert [phase.name for phase in phases] == expected, "the test's table lacks a phase"
+        runner.run = run
+        run([with_fault(phase) for phase in phases], *arguments, **options)
+
+    runner.run = run_with_fault
+
+
+if __name__ == "__main__":
+    inject(sys.argv[1], sys.argv[2], sys.argv[3].split(","))
+    del sys.argv[1:4]
+    raise SystemExit(main())

@@ -1,0 +1,149 @@
+"""Every operation on the runner may fail or be killed at every phase.
+
+Afterwards a cluster with a volume and a fail-closed webhook serves as before, or does so once the command is repeated.
+A seed draws the sample. ``MK8S_OPERATION_FAULTS=all`` runs every case, and a number is another seed.
+"""
+
+import itertools
+import json
+import os
+import random
+import subprocess
+import sys
+from base64 import b64encode
+
+import pytest
+
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.planning.parts import Request
+from tests.e2e.conftest import start_and_purge
+from tests.e2e.faultyphase import INJECTED
+from tests.e2e.running import ROOT, eventually
+
+pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long, pytest.mark.timeout(900)]
+
+#: Command -> its phases.
+OPERATIONS = {
+    "rotate-ca": "stop,revoke,keys,derive,start,tokens,machines,verify-workloads,verify-traffic",
+    "snapshot restore saved": "write",
+    "backup restore {folder}/saved.tgz --replace": "unpack,derive,stop,set-aside,move-in,clean-up",
+    "up --config {folder}/cluster.yaml": "restart",
+}
+CASES = [
+    pytest.param(command, phase, fault, id=f"{command.split()[0]}-{phase}-{fault}")
+    for command, phases in OPERATIONS.items()
+    for phase in phases.split(",")
+    for fault in ("fail", "kill")
+]
+SEED = os.environ.get("MK8S_OPERATION_FAULTS", "0")
+#: Only a rotation can lock the webhook out, so the sample always has one.
+ROTATIONS = [case for case in CASES if case.id.startswith("rotate-ca")]
+SAMPLE = [random.Random(SEED).choice(cases) for cases in (ROTATIONS, CASES[len(ROTATIONS) :])]
+WEBHOOK = """
+import http.server, json, signal, ssl, sys
+class Allow(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        review["response"] = {"uid": review.pop("request")["uid"], "allowed": True}
+        body = json.dumps(review).encode()
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain("/tls/hook.crt", "/tls/hook.key")
+server = http.server.ThreadingHTTPServer(("", 8443), Allow)
+server.socket = context.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
+"""
+_limits = itertools.count(500)
+
+
+def workload(tls):
+    """Return a pod that keeps a file in a volume, and is the webhook that guards its own ConfigMaps."""
+    container = {
+        "name": "hook",
+        "image": "mk8s.local/host",
+        "command": ["python3", "-c", WEBHOOK],
+        "readinessProbe": {"tcpSocket": {"port": 8443}, "periodSeconds": 1},
+        "volumeMounts": [{"name": name, "mountPath": f"/{name}"} for name in ("tls", "data")],
+    }
+    volumes = [
+        {"name": "tls", "secret": {"secretName": "hook"}},
+        {"name": "data", "persistentVolumeClaim": {"claimName": "hook"}},
+    ]
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
+    bodies = {
+        "Secret": {"stringData": {name: (tls / name).read_text() for name in ("hook.crt", "hook.key")}},
+        "PersistentVolumeClaim": {"spec": claim},
+        "Service": {"spec": {"selector": {"app": "hook"}, "ports": [{"port": 443, "targetPort": 8443}]}},
+        "Pod": {"spec": {"containers": [container], "volumes": volumes}},
+    }
+    metadata = {"name": "hook", "labels": {"app": "hook"}}
+    return [{"apiVersion": "v1", "kind": kind, "metadata": metadata, **body} for kind, body in bodies.items()]
+
+
+def registration(tls):
+    client = {"service": {"namespace": "default", "name": "hook"}}
+    client["caBundle"] = b64encode((tls / "ca.crt").read_bytes()).decode()
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["configmaps"]}
+    webhook = {"name": "hook.example.com", "clientConfig": client, "rules": [rule], "sideEffects": "None"}
+    webhook["namespaceSelector"] = {"matchLabels": {"kubernetes.io/metadata.name": "default"}}
+    return {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "hook"},
+        "webhooks": [webhook | {"admissionReviewVersions": ["v1"]}],
+    }
+
+
+@pytest.fixture(scope="module")
+def guarded(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("operations")
+    pki = Pki(folder)
+    pki.authority("ca", "hook")
+    pki.ensure(Request("hook", "hook", sans=("hook.default.svc",), server=True))
+    for cluster in start_and_purge(folder / "home", "operations"):
+        cluster.up()
+        eventually(lambda cluster=cluster: cluster.apply(*workload(folder)), "the account default exists")
+        cluster.kubectl("wait", "--for=condition=Ready", "pod/hook", "--timeout=5m", timeout=300)
+        cluster.kubectl("exec", "hook", "--", "sh", "-c", "echo kept >/data/file")
+        cluster.apply(registration(folder))
+        cluster.mk8s("snapshot", "save", "saved", "--name", cluster.name)
+        cluster.mk8s("backup", "save", str(folder / "saved.tgz"), "--name", cluster.name)
+        yield cluster
+
+
+def assert_serves(cluster):
+    eventually(lambda: cluster.kubectl("create", "configmap", "new", "--dry-run=server"), "the webhook answers", 180)
+    read = eventually(lambda: cluster.kubectl("exec", "hook", "--", "cat", "/data/file"), "the pod runs", 180)
+    assert read == "kept\n"
+    eventually(cluster.healthy, "the cluster is healthy", 120)
+
+
+@pytest.mark.parametrize(("command", "phase", "fault"), CASES if SEED == "all" else SAMPLE)
+def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(guarded, command, phase, fault):
+    folder = guarded.parent.parent
+    flags = guarded.spec.settings.get("flags", {})
+    (folder / "cluster.yaml").write_text(json.dumps({"flags": {"apiserver": {"max-requests-inflight": next(_limits)}}}))
+    arguments = [*(word.format(folder=folder) for word in command.split()), "--name", guarded.name]
+    faulty = [sys.executable, "-m", "tests.e2e.faultyphase", fault, phase, OPERATIONS[command], *arguments]
+
+    done = subprocess.run(faulty, cwd=ROOT, env=guarded.environment, capture_output=True, text=True, check=False)
+
+    assert INJECTED in done.stdout, done.stdout + done.stderr
+    assert done.returncode
+    assert "Traceback" not in done.stderr
+    must_repeat = not guarded.home.exists() or any("repeat it" in text for text in guarded.status()["problems"])
+    if fault == "fail":
+        assert must_repeat == ("repeat the command" in done.stderr)
+    if must_repeat:
+        guarded.mk8s(*arguments, timeout=600)
+    elif command.startswith("up"):
+        assert guarded.spec.settings.get("flags", {}) == flags
+    is_restored = command.startswith("backup") and fault == "kill" and phase not in ("unpack", "derive")
+    if is_restored:  # and so stopped
+        guarded.up()
+    assert_serves(guarded)
