@@ -108,7 +108,10 @@ class PipConfig:
         variables = {}
         if not self.no_index:
             variables["UV_INDEX_URL"] = self.settings.get("index-url", "")
-            variables["UV_EXTRA_INDEX_URL"] = " ".join(_existing(self.words("extra-index-url")))
+            if extra := _existing(self.words("extra-index-url")):
+                # Among equal versions uv takes an extra index's. That may be a build with another hash, as on piwheels.
+                variables["UV_EXTRA_INDEX_URL"] = " ".join([self.index_url, *extra[:-1]])
+                variables["UV_INDEX_URL"] = extra[-1]
         if "timeout" in self.settings:
             variables["UV_HTTP_TIMEOUT"] = str(max(30, round(self.timeout)))
         bundle = self.ca_bundle or ssl.get_default_verify_paths().cafile or ""

@@ -119,8 +119,8 @@ def test_uv_is_given_pips_settings_and_those_without_a_translation_are_named(tmp
         "--allow-insecure-host=more.test",
     ]
     assert config.uv_variables() == {
-        "UV_INDEX_URL": "https://me:secret@mirror.test/simple",
-        "UV_EXTRA_INDEX_URL": "https://more.test",
+        "UV_EXTRA_INDEX_URL": "https://me:secret@mirror.test/simple",  # uv prefers these, and the lock has their hashes
+        "UV_INDEX_URL": "https://more.test",
         "SSL_CERT_FILE": "/ca.pem",
         **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"), "http://proxy.test:3128"),
     }
