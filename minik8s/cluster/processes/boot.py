@@ -49,6 +49,9 @@ ExecStop={command} down --name {name} --keep-boot
 [Install]
 WantedBy={target}
 """
+#: Reads the variables in the file $0, and runs a command. SELinux lets a shell do both in a home directory, and
+#: systemd itself neither.
+_LAUNCH = 'set -a; [ ! -r "$0" ] || . "$0"; exec "$@"'
 _INHERITED_VARIABLES = ("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST", "SSL_CERT_FILE", "SSL_CERT_DIR")
 #: These may contain a password, and every user can read a unit: they go into a private file. Lower case counts too.
 _PROXY_VARIABLES = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
@@ -71,11 +74,8 @@ def text(home: Home) -> str:
     environment = control.environment() | {"MK8S_HOME": str(home.path.parent)}
     assignments = [f"{name}={environment[name]}" for name in _INHERITED_VARIABLES if environment.get(name)]
     lines = [f"Environment={_quoted(assignment)}" for assignment in assignments]
-    # systemd expands wildcards and specifiers in this path.
-    pattern = re.sub(r"[\\*?[]", r"\\\g<0>", str(_proxy_file(home))).replace("%", "%%")
-    lines.append(f"EnvironmentFile=-{pattern}")
-
-    command = " ".join(_quoted(word).replace("$", "$$") for word in (sys.executable, "-P", "-m", "minik8s"))
+    words = ("/bin/sh", "-c", _LAUNCH, str(_proxy_file(home)), sys.executable, "-P", "-m", "minik8s")
+    command = " ".join(_quoted(word).replace("$", "$$") for word in words)
     target = "multi-user.target" if os.geteuid() == 0 else "default.target"
     # Ordered after the cluster's scope, so that at shutdown ExecStop runs before systemd signals the scope.
     own_scope = f"{scope.unit_stem(home)}.scope"

@@ -1,6 +1,9 @@
 """The systemd unit that ``mk8s up --boot`` writes."""
 
 import os
+import re
+import shlex
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -72,7 +75,11 @@ def test_proxy_settings_go_into_a_private_file(said: Path, monkeypatch: pytest.M
     file = home.path / "proxy.env"
     assert r'https_proxy="http://me:pa\"\$s@proxy:3128"' in file.read_text().splitlines()
     assert file.stat().st_mode & 0o077 == 0
-    assert f"EnvironmentFile=-{file}\n" in boot.unit(home).read_text()
+    [start] = re.findall("^ExecStart=(.*)", boot.unit(home).read_text(), re.MULTILINE)
+    launcher = shlex.split(start.replace("$$", "$"))[:4]
+    assert launcher[0] == "/bin/sh"  # SELinux forbids systemd to run a program in a home directory
+    printed = subprocess.check_output([*launcher, "printenv", "https_proxy"], env={}, text=True)
+    assert printed == 'http://me:pa"$s@proxy:3128\n'
     assert "proxy:3128" not in boot.unit(home).read_text()
 
 
