@@ -12,6 +12,7 @@ from minik8s.checkout import ROOT
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import compose as plan
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.compose import _snap
 from minik8s.cluster.providers.compose._project import OVERRIDE, Project
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.formats import yamlwriter
@@ -57,7 +58,8 @@ def ensure_image(project: Project, progress: Progress) -> str:
     if project.has_image(image):
         return image
     progress.note(f"building the image {image}; the first time, this downloads Python and takes a few minutes")
-    with tempfile.TemporaryDirectory(prefix="mk8s-build-") as context:
+    parent = project.directory if _snap.is_used() else None
+    with tempfile.TemporaryDirectory(prefix="mk8s-build-", dir=parent) as context:
         for name, source in build_context().items():
             Path(context, name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source, Path(context, name))

@@ -9,13 +9,14 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host import dockerhost
-from minik8s.cluster.host.networking import ports
+from minik8s.cluster.host.networking import overlaps, ports
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
-from minik8s.cluster.providers.compose import _files, _hostcopies
+from minik8s.cluster.providers.compose import _files, _hostcopies, _snap
 from minik8s.cluster.providers.compose._project import Project, compose_command
-from minik8s.cluster.state.home import Home, write
+from minik8s.cluster.state.home import Home, root, write
 from minik8s.cluster.state.spec import Spec, others
+from minik8s.componentbase.host import system
 
 #: Endpoint -> its variable in the Compose file, and its preferred port.
 _PORTS = {
@@ -30,6 +31,7 @@ def is_possible(options: UpOptions) -> bool:
     """Return whether Compose can run such a cluster, and is installed, and its engine accepts a connection."""
     try:
         _check(options)
+        _snap.require_readable(options.parent or root())
         dockerhost.resolve(options.endpoint or "")
     except ClusterError:
         return False
@@ -42,6 +44,7 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
     if stored:
         _check_changes(options, stored)
         return stored
+    _snap.require_readable(home.path)
     endpoint, _ = (options.endpoint, "") if options.endpoint else dockerhost.configured()
     if not endpoint.startswith("unix://"):
         raise ClusterError(f"the Docker engine at {endpoint} publishes no ports here: use one on a unix socket")
@@ -49,7 +52,7 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
     project = Project(endpoint, home.path / "compose", variables)
     project.require_compose()
     variables["MK8S_SUBNET_PREFIX"] = os.environ.get("MK8S_SUBNET_PREFIX") or _free_subnet(project)
-    if socket := os.environ.get("MK8S_DOCKER_SOCKET"):
+    if socket := os.environ.get("MK8S_DOCKER_SOCKET") or _rootless_socket(project):
         variables["MK8S_DOCKER_SOCKET"] = socket
     sizes = (options.nodes or 1, options.etcd or 1, options.apiservers or 1)
     return Spec(
@@ -85,14 +88,26 @@ def _check_changes(options: UpOptions, spec: Spec) -> None:
         raise ClusterError(f"up cannot remove nodes, use: mk8s node remove {spec.node_names[-1]} --name {spec.name}")
 
 
+def _rootless_socket(project: Project) -> str:
+    """Return the socket of a rootless engine, whose containers must not mount the machine's; empty for another."""
+    if not system.LINUX or project.endpoint == dockerhost.DEFAULT:  # on a Mac, the engine has its own file system
+        return ""
+    with project.engine() as api:
+        is_rootless = "name=rootless" in (api.info().get("SecurityOptions") or ())
+    return project.endpoint.removeprefix("unix://") if is_rootless else ""
+
+
 def _free_subnet(project: Project) -> str:
     with project.engine() as api:
         ranges = [entry for network in api.networks() for entry in network["IPAM"]["Config"] or ()]
     taken = [ip_network(entry["Subnet"], strict=False) for entry in ranges if entry.get("Subnet")]
+    taken += [route.network for route, _ in overlaps.machine_routes(4) if route.network.prefixlen > 16]
     prefixes = (f"10.98.{number}" for number in range(1, 256))  # a clone has 10.98.0
     free = [prefix for prefix in prefixes if not any(map(ip_network(f"{prefix}.0/24").overlaps, taken))]
     if not free:
-        raise ClusterError("Docker's networks use all of 10.98.0.0/16: set MK8S_SUBNET_PREFIX, such as to 10.99.0")
+        raise ClusterError(
+            "this machine's networks use all of 10.98.0.0/16: set MK8S_SUBNET_PREFIX, such as to 10.99.0"
+        )
     return free[os.getpid() % len(free)]  # so that clusters that are created together differ
 
 
