@@ -14,7 +14,7 @@ from typing import Any
 
 FILE = "dependencies.lock"
 OLDEST_PYTHON = (3, 11)
-NEWEST_PYTHON = (3, 14)
+NEWEST_PYTHON = (3, 15)
 
 
 class DoesNotFit(Exception):

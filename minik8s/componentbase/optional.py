@@ -52,7 +52,7 @@ PACKAGES = {
         "the built-in store (--etcd URL uses another)",
         "without a wheel it needs a C compiler "
         "(Alpine: apk add build-base python3-dev; Debian: apt install gcc python3-dev)",
-        python=(3, 14),
+        python=(3, 15),
         glibc=(2, 17),
         builds=True,
     ),

@@ -13,9 +13,9 @@ import pytest
 from tests import waiting
 from tests.installer.conftest import UV, Clone
 
-#: It runs the code of `-I -c` as if it were 3.15.
+#: It runs the code of `-I -c` as if it were 3.16.
 NEW_PYTHON = f"""#!/bin/sh
-exec {sys.executable} -I -c "import sys; sys.version_info = (3, 15, 1); $3"
+exec {sys.executable} -I -c "import sys; sys.version_info = (3, 16, 1); $3"
 """
 #: It has a prefix and configure flags. Asked to install, it prints its own path.
 BUILT_PYTHON = """#!/bin/sh
@@ -139,9 +139,9 @@ def test_pip_installs_where_the_mirror_has_no_uv_and_a_failure_is_tried_again(cl
 @pytest.mark.parametrize(
     ("system", "python", "advice"),
     [
-        ("Linux", "#!/bin/sh\nexit 1\n", "3.11 to 3.14 and found none; on Debian or Ubuntu: apt install python3,"),
+        ("Linux", "#!/bin/sh\nexit 1\n", "and found none; on Debian or Ubuntu: apt install python3,"),
         ("Linux", OLD_PYTHON.format("3.10"), "found 3.10; install one beside it (Ubuntu 22.04: apt install python3.11"),
-        ("Linux", NEW_PYTHON, "needs Python 3.11 to 3.14 and found 3.15; install one beside it"),
+        ("Linux", NEW_PYTHON, "3.15 with glibc 2.39 or newer, and found 3.16; install one beside it"),
         ("MINGW64_NT-10.0", OLD_PYTHON.format("3.10"), "use WSL 2"),
         ("MSYS_NT-10.0", OLD_PYTHON.format("3.10"), "use WSL 2"),
     ],
@@ -164,6 +164,21 @@ def test_an_optimized_python_is_preferred_wherever_it_is_on_the_path(clone, pref
     clone.tool("python3", BUILT_PYTHON.format(sys.executable, "/opt", ""))
     clone.tool("../later/python3", BUILT_PYTHON.format(sys.executable, prefix, flags))
     assert clone.run("status", code=7)[1] == f"{clone.root}/{chosen}/python3\n"
+
+
+def test_python_3_15_is_the_last_resort_and_needs_a_recent_glibc(clone):
+    def install_3_15(glibc):
+        imitation = f"import platform; platform.libc_ver = lambda: ('glibc', '{glibc}'); sys.version_info = (3, 15, 1)"
+        clone.tool("python3", BUILT_PYTHON.format(sys.executable, "/usr", "").replace("$3", f"{imitation}\n$3"))
+
+    install_3_15("2.36")
+    assert "and found 3.15; install one beside it" in clone.run("status", code=1)[1]
+    install_3_15("2.41")
+    assert clone.run("status", code=7)[1] == f"{clone.bin}/python3\n"
+    (clone.root / "later").mkdir()
+    clone.environment["PATH"] += f":{clone.root}/later"
+    clone.tool("../later/python3", BUILT_PYTHON.format(sys.executable, "/opt", ""))
+    assert clone.run("status", code=7)[1] == f"{clone.root}/later/python3\n"
 
 
 def test_on_macos_a_newer_python_is_found_beyond_the_path(clone):

@@ -32,7 +32,7 @@ def test_every_platform_gets_one_hashed_version_within_each_range(group):
     assert all(" --hash=sha256:" in line for line in lines)
     pins = [Requirement(line.partition(" --hash=")[0]) for line in lines]
     ranges = [Requirement(line) for line in lock.ranges(REPOSITORY)[group]]
-    for (system, machine), minor in itertools.product(MACHINES, range(11, 15)):
+    for (system, machine), minor in itertools.product(MACHINES, range(11, 16)):
         target = {"sys_platform": system, "platform_machine": machine}
         target |= {"python_version": f"3.{minor}", "python_full_version": f"3.{minor}.0"}
         versions = {}
@@ -48,8 +48,8 @@ def applying(requirements, target):
 
 
 def test_a_newer_python_and_the_dockerfile_are_told_when_the_lock_does_not_fit(tmp_path):
-    with pytest.raises(lock.DoesNotFit, match=r"not for Python 3\.15"):
-        lock.pins(REPOSITORY, [], (3, 15))
+    with pytest.raises(lock.DoesNotFit, match=r"not for Python 3\.16"):
+        lock.pins(REPOSITORY, [], (3, 16))
     shutil.copy(REPOSITORY / "pyproject.toml", tmp_path)
     command = [sys.executable, "-I", "-S", lock.__file__, tmp_path, "docker"]
     result = subprocess.run(command, capture_output=True, text=True, check=True)

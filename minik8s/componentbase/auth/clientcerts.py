@@ -126,7 +126,7 @@ def verified(connection: ssl.SSLObject | None, ca_file: str | None = None) -> Ch
     if not isinstance(connection, _Connection) or not connection.presented:
         return None
     if connection.server is None:
-        raise CertificateError("this Python's ssl did not report the handshake's messages; use CPython 3.11 to 3.14")
+        raise CertificateError("this Python's ssl did not report the handshake's messages; use CPython 3.11 to 3.15")
     authorities = connection.server._authorities
     roots = next(iter(authorities.values())) if ca_file is None else authorities[ca_file]
     return verify_client(connection.presented, roots, [*connection.openssl_path], peercerts.now())

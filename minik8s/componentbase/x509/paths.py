@@ -37,11 +37,11 @@ if sys.version_info < (3, 13):
 
 
 def check_ssl_hooks() -> None:
-    """Raise OSError if this Python's ``ssl`` does not show a peer's certificates as CPython 3.11 to 3.14 does."""
+    """Raise OSError if this Python's ``ssl`` does not show a peer's certificates as CPython 3.11 to 3.15 does."""
     for owner, name in _SSL_HOOKS:
         if not hasattr(getattr(_ssl, owner, None), name):
             cause = f"this Python lacks _ssl.{owner}.{name}"
-            raise OSError(f"cannot verify certificates: {cause}; use CPython 3.11 to 3.14")
+            raise OSError(f"cannot verify certificates: {cause}; use CPython 3.11 to 3.15")
 
 
 def openssl_context(side: ssl._SSLMethod, anchors: Sequence[bytes]) -> ssl.SSLContext:
