@@ -52,7 +52,10 @@ WantedBy={target}
 #: Reads the variables in the file $0, and runs a command. SELinux lets a shell do both in a home directory, and
 #: systemd itself neither.
 _LAUNCH = 'set -a; [ ! -r "$0" ] || . "$0"; exec "$@"'
-_INHERITED_VARIABLES = ("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST", "SSL_CERT_FILE", "SSL_CERT_DIR")
+_INHERITED_VARIABLES = (
+    *("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST", "SSL_CERT_FILE", "SSL_CERT_DIR"),
+    *("XDG_CACHE_HOME", "MK8S_IMAGE_CACHE", "MK8S_IMAGE_CACHE_SIZE"),
+)
 #: These may contain a password, and every user can read a unit: they go into a private file. Lower case counts too.
 _PROXY_VARIABLES = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
 

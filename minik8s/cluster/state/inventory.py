@@ -138,6 +138,8 @@ class Inventory:
         self.entries = dict(self._list("")) if self._root.is_dir() else {}
         self.links: dict[str, Path] = {}
         for name, kind in self.entries.items():
+            if name.startswith("nodes/.images/layers/"):  # a link into the image cache, which may be deleted
+                continue
             if kind is not Kind.FOREIGN and (self._root / name).is_symlink():
                 target = Path(os.path.realpath(self._root / name))
                 if not target.is_relative_to(self._root):
