@@ -23,7 +23,7 @@ from minik8s.cluster.providers._kubeadm.nodefiles import File
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile, userfile
+from minik8s.componentbase.host import imagecache, statefile, userfile
 
 
 def provision(spec: Spec, home: Home, progress: Progress) -> None:
@@ -86,6 +86,8 @@ def _mount(spec: Spec, home: Home, node: str, extra_mounts: list[Bind]) -> None:
         os.makedirs(directory, exist_ok=True)
     log.touch(0o600)
     shared = [Bind(os.path.realpath(path), path) for path in (root_dir, images)]
+    if cache := imagecache.usable():  # the store links into it
+        shared.append(Bind(str(cache), str(cache)))
     log_mount = Bind(os.path.realpath(log), initscript.LOG)
     logins = _registry_logins(extra_mounts) if spec.is_from_kind else []
     installation = programs.find(spec)
