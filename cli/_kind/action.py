@@ -26,6 +26,8 @@ _CNI_PACKAGES = {"/usr/lib/cni/portmap": "containernetworking-plugins"}
 #: Settings that have to be 0 for a plain user's nodes, and for extraPortMappings from ports 80 and 443.
 SYSCTLS = ("kernel.apparmor_restrict_unprivileged_userns", "net.ipv4.ip_unprivileged_port_start")
 PROC_SYS = Path("/proc/sys")
+#: Containers enter it, so that the runner's profile for mysqld does not attach to theirs. Only root can create it.
+_POLICY_NAMESPACE = Path("/sys/kernel/security/apparmor/policy/namespaces/minik8s")
 
 
 def run(_: Options) -> list[str]:
@@ -66,6 +68,8 @@ def prepare_machine(*, for_own_cni: bool = False) -> None:
         setting = PROC_SYS / name.replace(".", "/")
         if setting.exists() and setting.read_text().strip() != "0":
             _as_root("sysctl", "-w", f"{name}=0")
+    if os.geteuid() and os.path.isdir(_POLICY_NAMESPACE.parent) and not os.path.isdir(_POLICY_NAMESPACE):
+        _as_root("mkdir", str(_POLICY_NAMESPACE))
 
 
 def _install_kind(release: str) -> None:

@@ -147,12 +147,14 @@ def test_action_prepares_a_stock_runner_and_its_registry(tmp_path, monkeypatch):
         patch.setenv("HOME", str(tmp_path))
         patch.setattr(os, "geteuid", lambda: 1001)
         patch.setattr(action, "PROC_SYS", tmp_path)
+        patch.setattr(action, "_POLICY_NAMESPACE", tmp_path / "minik8s")
         patch.setattr(action, "_run", lambda *command, stdin="": ran.append(" ".join(command)))
         action.prepare_machine()
         action.start_registry(INPUTS)
     assert ran[1].endswith(" uidmap iptables")
     assert ran[2] == "sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
-    assert "--publish=127.0.0.1:5000:5000" in ran[3]
+    assert ran[3] == f"sudo -n mkdir {tmp_path}/minik8s"
+    assert "--publish=127.0.0.1:5000:5000" in ran[4]
     assert Path("GITHUB_OUTPUT").read_text() == "LOCAL_REGISTRY=kind-registry:5000\n"
 
 
