@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.state import usage
+from minik8s.cluster.state import roots
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES
 
 _server: "pytest.StashKey[RecordingServer]" = pytest.StashKey()
@@ -84,7 +84,7 @@ def pytest_configure(config: pytest.Config) -> None:
     patch.setenv("HOME", str(home))
     for name in ("KUBECONFIG", "MK8S_HOME", "SUDO_UID", *OTHER_CLUSTER_VARIABLES):
         patch.delenv(name, raising=False)
-    usage.record(str(home / ".mk8s"))  # as the first test that starts a cluster would
+    roots.record(str(home / ".mk8s"))  # as the first test that starts a cluster would
 
 
 @pytest.hookimpl(wrapper=True)
@@ -92,9 +92,6 @@ def pytest_collection_finish() -> Generator[None]:
     """Take the protection of our own plugin from the tests without a cluster, which must be safe when run alone."""
     before = {name: os.environ.get(name) for name in ("KUBECONFIG", "MK8S_HOME", "KUBECACHEDIR")}
     yield
-    from minik8s.testing.clients import point_at
-
-    point_at(before.pop("KUBECONFIG"))
     for name, value in before.items():
         os.environ.pop(name, None)
         os.environ.update({name: value} if value else {})

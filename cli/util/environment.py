@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import target_of
-from minik8s.cluster.state import selection
+from minik8s.cluster.state import roots
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions
@@ -53,7 +53,7 @@ def _target_or_refusal(options: GlobalOptions) -> Target:
         from minik8s.cluster.state.home import write
         from minik8s.cluster.state.target import Target
 
-        path = Path(selection.root(), ".no-cluster")
+        path = Path(roots.current(), ".no-cluster")
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         write(path, refusing_kubeconfig(f"mk8s: {error}"))
         return Target(kubeconfig=str(path))

@@ -1,5 +1,6 @@
 """The pytest plugin. Every pytest run loads it, so it imports nothing until a test requests a cluster."""
 
+import copy
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -107,15 +108,20 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-def pytest_load_initial_conftests(args: list[str], early_config: pytest.Config) -> None:
-    """Give a bare ``--mk8s-faults`` a seed, so that all workers agree and a following path is not taken for one. Start
-    the cluster if it is wanted before collection.
-    """
-    early_config.stash[_inherited] = dict(os.environ)
-    options = early_config.known_args_namespace
+def pytest_load_initial_conftests(args: list[str]) -> None:
+    """Give a bare ``--mk8s-faults`` a seed, so that all workers agree and a following path is not taken for one."""
     if "--mk8s-faults" in args:
-        options.mk8s_faults = os.environ.setdefault("MK8S_FAULT_SEED", str(int.from_bytes(os.urandom(3))))
-        args[:] = [f"--mk8s-faults={options.mk8s_faults}" if word == "--mk8s-faults" else word for word in args]
+        seed = os.environ.setdefault("MK8S_FAULT_SEED", str(int.from_bytes(os.urandom(3))))
+        args[:] = [f"--mk8s-faults={seed}" if word == "--mk8s-faults" else word for word in args]
+
+
+@pytest.hookimpl(specname="pytest_load_initial_conftests")
+def pytest_before_initial_conftests(args: list[str], early_config: pytest.Config) -> None:
+    """Note the developer's environment, and start the cluster if it is wanted before collection."""
+    early_config.stash[_inherited] = dict(os.environ)
+    options = copy.copy(early_config.known_args_namespace)
+    if "--mk8s-faults" in args:  # the hook above gives it a seed
+        options.mk8s_faults = ""
     if early_config.getini(_START_EARLY) and not options.help:
         _start_early(early_config, options)
 
@@ -130,11 +136,12 @@ def _start_early(config: pytest.Config, options: Any) -> None:
 
     _environment(config).is_for_all_tests = True
     try:
-        running = config.stash[_early_cluster] = Cluster(**_arguments(options, {}))
+        running = Cluster(**_arguments(options, {}))
     except ClusterError as error:
         raise pytest.UsageError(f"{_START_EARLY}: {error}") from None
-    config.add_cleanup(running.close)
+    config.stash[_early_cluster] = running
     stack = ExitStack()
+    stack.enter_context(running)
     stack.enter_context(providing(config, running))
     config.add_cleanup(stack.close)
 

@@ -16,7 +16,7 @@ from minik8s.cli.__main__ import main
 from minik8s.cli.table import COMMANDS
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.state import selection, target, usage
+from minik8s.cluster.state import roots, selection, target
 from minik8s.cluster.state.home import Home
 from tests.conftest import REPOSITORY
 from tests.production import recording_server
@@ -290,7 +290,7 @@ def test_a_temporary_cluster_or_a_down_without_a_cluster_leaves_no_record(machin
     with Home("test", machine.folder / "user/.mk8s/.temporary/one").locked(lambda: None):
         pass
     subprocess.run([sys.executable, "-m", "minik8s", "down", "--purge"], check=True, capture_output=True)
-    assert not usage.had_cluster()
+    assert not roots.had_cluster()
 
 
 def test_a_plugin_gets_a_kubeconfig_that_refuses_with_the_reason(machine):

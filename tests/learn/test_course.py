@@ -167,6 +167,13 @@ def test_deactivate_restores_the_shell(course):
     assert output == f"mine no {os.environ['PATH']}\n"
 
 
+def test_activate_hides_another_clusters_variables_until_deactivation(course):
+    course.write_activate()
+    show = "printenv HELM_KUBECONTEXT || echo unset"
+    script = f'export HELM_KUBECONTEXT=production; . "$0"; {show}; deactivate_course; {show}'
+    assert subprocess.check_output(["sh", "-ec", script, course.folder / "activate"]) == b"unset\nproduction\n"
+
+
 def test_a_file_of_the_user_named_activate_is_kept(course, learn):
     course.folder.mkdir()
     (course.folder / "activate").write_text("mine")

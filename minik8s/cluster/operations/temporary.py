@@ -25,7 +25,7 @@ from minik8s.cluster.operations.down import take_down
 from minik8s.cluster.operations.up import up
 from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import selection
+from minik8s.cluster.state import roots
 from minik8s.cluster.state.environment import naming
 from minik8s.cluster.state.home import Home, root
 
@@ -94,7 +94,7 @@ def start(
 def create_home() -> TemporaryHome:
     """Create a temporary MK8S_HOME directory, and start the reaper process that removes it when this process exits."""
     # Inside a temporary home it goes beside that one, which may be removed first.
-    parent = root().parent if selection.is_temporary(str(root())) else root() / selection.TEMPORARY
+    parent = root().parent if roots.is_temporary(str(root())) else root() / roots.TEMPORARY
     parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _Lock(parent):  # or another reaper could find this home before it is locked
         folder = Path(tempfile.mkdtemp(dir=parent, prefix=""))

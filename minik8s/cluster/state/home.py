@@ -24,7 +24,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state import selection, usage
+from minik8s.cluster.state import roots
 from minik8s.componentbase.host import statefile, system
 from minik8s.componentbase.linux.privileges import has_root, outer_user
 
@@ -38,7 +38,7 @@ _lock_holders: set[tuple[int, Path]] = set()
 
 def root() -> Path:
     """Return the directory that holds all clusters: ``$MK8S_HOME``, by default ``~/.mk8s``."""
-    return Path(selection.root())
+    return Path(roots.current())
 
 
 class Home:
@@ -71,7 +71,7 @@ class Home:
     @property
     def temporary(self) -> bool:
         """Whether this is a temporary cluster, which is removed when its owner exits (:mod:`operations.temporary`)."""
-        return selection.is_temporary(str(self.path.parent))
+        return roots.is_temporary(str(self.path.parent))
 
     @property
     def own_kubeconfig(self) -> Path:
@@ -134,7 +134,7 @@ class Home:
         except OSError as error:
             raise _unusable(error) from None
         if not self.temporary:
-            usage.record(str(self.path.parent))
+            roots.record(str(self.path.parent))
         # Beside the folder, not in it: `down --purge` removes the folder while others wait for the lock.
         with flock(self.path.parent / f".{self.name}.lock", on_wait):
             _lock_holders.add(holder)

@@ -9,11 +9,9 @@ import os
 
 import minik8s
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state import roots
 
 DEFAULT = "default"
-DEFAULT_ROOT = "~/.mk8s"
-#: The directory in ``$MK8S_HOME`` that has the homes of temporary clusters.
-TEMPORARY = ".temporary"
 #: The name of the cluster that ``docker compose up`` runs in a clone, unless one in ``$MK8S_HOME`` has it.
 COMPOSE = "compose"
 #: The cluster of ``mk8s learn``.
@@ -28,24 +26,6 @@ class AmbiguousCluster(ClusterError):
     """There are several local clusters, and the command names none."""
 
 
-def root() -> str:
-    """Return the directory that holds all clusters: ``$MK8S_HOME``, by default ``~/.mk8s``."""
-    return os.path.abspath(os.path.expanduser(os.environ.get("MK8S_HOME") or DEFAULT_ROOT))
-
-
-def is_temporary(folder: str) -> bool:
-    """Return whether this ``MK8S_HOME`` is that of a test or of ``mk8s with``."""
-    return os.path.basename(os.path.dirname(folder)) == TEMPORARY
-
-
-def names(folder: str) -> list[str]:
-    """List the clusters in an ``MK8S_HOME``, running or not."""
-    try:
-        return sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
-    except OSError:
-        return []
-
-
 def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = False) -> str:
     """Return the name of the cluster to act on; ``default`` if none exists. Raises ClusterError, listing the choices,
     if it is ambiguous.
@@ -56,9 +36,10 @@ def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = Fal
         return named
     if _is_in_course():
         return COURSE
-    folder = root()
-    existing = names(folder)
-    may_be_the_clone = not also_stopped and COMPOSE not in existing and not is_temporary(folder) and clone_kubeconfig()
+    folder = roots.current()
+    existing = roots.names(folder)
+    excludes_the_clone = also_stopped or COMPOSE in existing or roots.is_temporary(folder)
+    may_be_the_clone = not excludes_the_clone and clone_kubeconfig()
     if may_be_the_clone and not any(_is_running(f"{folder}/{name}") for name in existing):
         return COMPOSE
     if len(existing) > 1 and not also_stopped:

@@ -9,7 +9,7 @@ import os
 from typing import Any, NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state import origin, selection, usage
+from minik8s.cluster.state import origin, roots, selection
 from minik8s.componentbase.auth import kubeconfigfile
 
 _USER_KUBECONFIG = "~/.kube/config"
@@ -46,11 +46,11 @@ def kubeconfig_file(name: str = "", kubeconfig: str = "") -> str | None:
 
 def _locate(name: str, kubeconfig: str, *, has_server_flag: bool) -> Target:
     if kubeconfig:
-        return Target(os.path.join(selection.root(), name) if name else "", kubeconfig)
+        return Target(os.path.join(roots.current(), name) if name else "", kubeconfig)
     listed = [path for path in os.environ.get("KUBECONFIG", "").split(os.pathsep) if path]
     if listed and not name:
         # If a purge has removed the file, kubectl's rules would go on to the service account of a CI job's pod.
-        is_gone = not any(map(os.path.exists, listed)) and usage.had_cluster()
+        is_gone = not any(map(os.path.exists, listed)) and roots.had_cluster()
         return Target(kubeconfig=listed[-1] if is_gone else None)
 
     try:
@@ -61,10 +61,10 @@ def _locate(name: str, kubeconfig: str, *, has_server_flag: bool) -> Target:
         if target:
             return target
         if name:
-            raise ClusterError(f"there is no cluster {name} in {selection.root()}; 'mk8s up --name {name}' starts it")
-        if not usage.had_cluster():
+            raise ClusterError(f"there is no cluster {name} in {roots.current()}; 'mk8s up --name {name}' starts it")
+        if not roots.had_cluster():
             return Target()
-        problem = f"there is no local cluster in {selection.root()}; 'mk8s up' starts a cluster. Or, {_OTHER_CLUSTER}"
+        problem = f"there is no local cluster in {roots.current()}; 'mk8s up' starts a cluster. Or, {_OTHER_CLUSTER}"
 
     user_file = os.path.expanduser(_USER_KUBECONFIG)
     if has_server_flag:
@@ -76,12 +76,12 @@ def _locate(name: str, kubeconfig: str, *, has_server_flag: bool) -> Target:
 
 def _local(name: str) -> Target | None:
     """Return the local cluster of this name, if there is one."""
-    home = os.path.join(selection.root(), name)
+    home = os.path.join(roots.current(), name)
     kubeconfig = os.path.join(home, "kubeconfig")
     # A purge leaves the kubeconfig behind if the user has added credentials to it.
     exists = os.path.exists(kubeconfig) and os.path.exists(os.path.join(home, "cluster.json"))
     if name == selection.COMPOSE and not exists and (of_clone := selection.clone_kubeconfig()):
-        usage.record(selection.root())  # `docker compose down` removes every other sign of it
+        roots.record(roots.current())  # `docker compose down` removes every other sign of it
         return Target(home, of_clone)
     if not exists:
         return None
@@ -144,8 +144,8 @@ def _merged_home(user_file: str) -> str:
     clusters = {entry["name"]: entry["cluster"] for entry in document.get("clusters") or []}
     context = contexts.get(document.get("current-context"), {})
     cluster = clusters.get(context.get("cluster"), {})
-    for root in usage.roots():
-        for name in selection.names(root):
+    for root in roots.known():
+        for name in roots.names(root):
             home = os.path.join(root, name)
             if _has_authority_of(cluster, _read_own_kubeconfig(home)):
                 return home

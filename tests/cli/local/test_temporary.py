@@ -16,6 +16,7 @@ MK8S = [sys.executable, "-m", "minik8s"]
 #: A user's script, run inside ``mk8s with``.
 SCRIPT = """
 set -e
+test -z "$HELM_KUBECONTEXT$KUBE_CTX"
 mk8s snapshot save clean
 mk8s create namespace more >&2
 mk8s snapshot restore clean
@@ -30,7 +31,7 @@ exit 7
 @pytest.mark.cluster
 def test_with_runs_the_command_on_a_temporary_cluster_and_returns_its_exit_code(tmp_path: Path) -> None:
     script = SCRIPT.replace("mk8s ", f"{' '.join(MK8S)} ")
-    environment = {**os.environ, "MK8S_HOME": str(tmp_path)}
+    environment = {**os.environ, "MK8S_HOME": str(tmp_path), "HELM_KUBECONTEXT": "production", "KUBE_CTX": "production"}
     done = subprocess.run(
         [*MK8S, "with", "--nodes", "0", "--", "sh", "-c", script],
         env=environment, capture_output=True, text=True, timeout=120,

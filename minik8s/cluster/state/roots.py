@@ -1,4 +1,4 @@
-"""Remembers that a user has had a local cluster, after the cluster itself is gone.
+"""The directories that hold clusters, and the record that a user has had a cluster, which outlasts its purge.
 
 The record is ``~/.mk8s/.homes``, which lists each ``MK8S_HOME`` that has held one. It does not follow ``$MK8S_HOME``,
 because the next terminal may lack that variable. The user who ran sudo gets an empty record.
@@ -7,14 +7,33 @@ because the next terminal may lack that variable. The user who ran sudo gets an 
 import contextlib
 import os
 
-from minik8s.cluster.state import selection
-
+#: The directory in ``$MK8S_HOME`` that has the homes of temporary clusters.
+TEMPORARY = ".temporary"
+_DEFAULT = "~/.mk8s"
 _RECORD = ".homes"
+
+
+def current() -> str:
+    """Return the directory that holds all clusters: ``$MK8S_HOME``, by default ``~/.mk8s``."""
+    return os.path.abspath(os.path.expanduser(os.environ.get("MK8S_HOME") or _DEFAULT))
+
+
+def is_temporary(folder: str) -> bool:
+    """Return whether this ``MK8S_HOME`` is that of a test or of ``mk8s with``."""
+    return os.path.basename(os.path.dirname(folder)) == TEMPORARY
+
+
+def names(folder: str) -> list[str]:
+    """List the clusters in an ``MK8S_HOME``, running or not."""
+    try:
+        return sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
+    except OSError:
+        return []
 
 
 def had_cluster() -> bool:
     """Return whether this user, or the one who ran sudo, has had a cluster that was not temporary."""
-    folders = [selection.root(), os.path.expanduser(selection.DEFAULT_ROOT)]
+    folders = [current(), os.path.expanduser(_DEFAULT)]
     if invoker := _sudo_user():
         folders.append(invoker[0])
     for folder in folders:
@@ -25,15 +44,15 @@ def had_cluster() -> bool:
     return False
 
 
-def roots() -> list[str]:
+def known() -> list[str]:
     """List ``$MK8S_HOME``, and then the other directories in which this user has had a cluster."""
-    default = os.path.expanduser(selection.DEFAULT_ROOT)
-    return list(dict.fromkeys([selection.root(), default, *_recorded(default)]))
+    default = os.path.expanduser(_DEFAULT)
+    return list(dict.fromkeys([current(), default, *_recorded(default)]))
 
 
 def record(root: str) -> None:
     """Record that ``root`` holds a cluster. A home directory that we may not write to gets no record."""
-    default = os.path.expanduser(selection.DEFAULT_ROOT)
+    default = os.path.expanduser(_DEFAULT)
     recorded = _recorded(default)
     with contextlib.suppress(OSError):
         is_own_home = os.stat(os.path.dirname(default)).st_uid == os.geteuid()  # sudo may have kept $HOME
