@@ -36,6 +36,7 @@ from minik8s.learn.exercise import BUILT_IN, Exercise, find
 if TYPE_CHECKING:
     from minik8s.learn.lab import Lab
 
+NO_POD_NETWORK = "pods get no network of their own here, which most exercises need; see: mk8s doctor"
 _SNAPSHOT = "empty"
 _UPGRADE_SECONDS = 120.0
 _ACTIVATE_HEADER = "# Written by mk8s learn. It points mk8s and kubectl at the course's cluster, in this shell only.\n"
@@ -244,6 +245,15 @@ class Course:
         """Whether a cluster with pods can run directly on this machine, and so from any copy of the package."""
         return system.LINUX and not up.needs_compose(up.UpOptions(self.home.name))
 
+    @property
+    def lacks_pod_network(self) -> bool:
+        """Whether the cluster's pods share the machine's network, because it forbids the user's namespaces."""
+        return self._is_native and not Spec.load(self.home).bridged
+
+    @property
+    def _is_native(self) -> bool:
+        return self.runs_natively and self._chosen_provider() != "compose"
+
     def lab(self) -> "Lab":
         """Connect to the running cluster."""
         from minik8s.learn.lab import Lab  # slow, and the list and the hints do not need it
@@ -349,10 +359,9 @@ class Course:
 
     def _start_without_advice(self) -> None:
         """Start the cluster. What ``up`` advises is meant for the user's own, but Compose is slow and must report."""
-        is_native = self.runs_natively and self._chosen_provider() != "compose"
-        self.start_cluster(Progress(quiet=True) if is_native else self.progress)
-        if is_native and not Spec.load(self.home).bridged:
-            self.progress.note("pods get no network of their own here, which most exercises need; see: mk8s doctor")
+        self.start_cluster(Progress(quiet=True) if self._is_native else self.progress)
+        if self.lacks_pod_network:
+            self.progress.note(NO_POD_NETWORK)
 
     def _settings(self) -> str:
         snapshot = self.home.path / "snapshots" / f"{_SNAPSHOT}.json"

@@ -13,7 +13,7 @@ from collections.abc import Generator, Iterator
 from pathlib import Path
 
 from minik8s.learn import Verdict, build
-from minik8s.learn.course import Course
+from minik8s.learn.course import NO_POD_NETWORK, Course
 from minik8s.learn.exercise import Exercise
 
 _SCRIPT = "answer.sh"
@@ -53,7 +53,10 @@ def grade(course: Course, exercise: Exercise) -> Generator[Verdict]:
         yield from build.check(course, exercise)
     elif script := _answer(course.workspace(exercise)):
         course.start(exercise)
-        yield from _attempt(course, exercise, script)
+        for verdict in _attempt(course, exercise, script):
+            if verdict.seen and course.lacks_pod_network:  # the answer may well be right
+                raise CourseError(f"this machine cannot judge {exercise.name}: {NO_POD_NETWORK}")
+            yield verdict
     else:
         yield Verdict(goal, f"The folder {exercise.name} has neither manifests nor an {_SCRIPT} with commands.")
 

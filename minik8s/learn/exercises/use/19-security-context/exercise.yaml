@@ -12,9 +12,6 @@ task: |
 
       mk8s exec deployment/counter -- id
       mk8s exec deployment/counter -- visit localhost:8080
-
-  If you are not root, containers can have other users only where your machine
-  gives you subordinate ids. mk8s doctor says whether it does, and what to do.
 hints:
   - |
     You need four fields of mk8s explain pod.spec.containers.securityContext.
