@@ -42,7 +42,9 @@ SUITE = {
     "mke2fs": "e2fsprogs",
     "newuidmap": "uidmap",
     "nft": "nftables",
+    "nginx": "nginx",
     "openssl": "openssl",
+    "pg_lsclusters": "postgresql",  # the server itself is not on the PATH
     "podman": "podman",
     "ps": "procps",
     "redis-server": "redis-server",
@@ -72,6 +74,8 @@ _UNITS = {
     "dockerd": "docker.service docker.socket",
     "etcd": "etcd",
     "mariadbd": "mariadb",
+    "nginx": "nginx",
+    "pg_lsclusters": "postgresql",
     "podman": "podman.service podman.socket podman-auto-update.service podman-auto-update.timer podman-restart.service",
     "redis-server": "redis-server",
 }

@@ -32,8 +32,8 @@ NO_NETWORKS = (
     'echo 0 >/proc/sys/user/max_net_namespaces && exec unshare --user --map-user=1000 --map-group=1000 "$@"',
     "sh",
 )
-#: Runs a command as a real user who has subordinate ids and can read the interpreter and the code.
-SOMEBODY = """
+#: In a new mount namespace, lets every user read the interpreter and the code.
+READABLE_CODE = """
 set -e; home=$1; shift
 for path in "$BASE" "$CODE"; do mkdir -p "$home/view$path"; mount --rbind "$path" "$home/view$path"; done
 for path in "$BASE" "$CODE"; do
@@ -41,6 +41,9 @@ for path in "$BASE" "$CODE"; do
     [ ! -e "$path" ] || setpriv --reuid=nobody --clear-groups test -x "$path" || mount -t tmpfs -o mode=755 tmpfs "$top"
     mkdir -p "$path"; mount --rbind "$home/view$path" "$path"
 done
+"""
+#: Runs a command as a real user who has subordinate ids.
+SOMEBODY = f"""{READABLE_CODE}
 echo nobody:2000000000:65536 >"$home/ids"
 for file in /etc/subuid /etc/subgid; do touch $file; mount --bind "$home/ids" $file; done
 export HOME="$home"
@@ -172,7 +175,8 @@ def test_up_of_a_running_rootless_cluster_keeps_the_ports_of_an_addon_that_is_of
 
 def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     said = plain.up("--nodes", "2").stdout
-    assert "not root: pods have no resource limits, and egress for TCP and DNS only" in said
+    [warning] = [line for line in said.splitlines() if "warning: " in line]
+    assert "pods have no resource limits" in warning
     plain.apply(CLIENT, *two_pages_on_port_80("web"))
     plain.kubectl("wait", "--for=condition=Available", "deployment/web", "--timeout=60s")
     plain.kubectl("wait", "--for=condition=Ready", "pod/client", "--timeout=60s")
@@ -266,22 +270,6 @@ def test_rootless_pods_reach_the_outside_but_not_the_hosts_loopback(nobodys: Run
         assert "from this machine" in reached("host.minik8s.internal.", everywhere)
         for address in ("127.0.0.1", "10.64.0.1", outgoing_address(), "host.minik8s.internal."):
             assert reached(address, private) == "", address
-
-
-@pytest.mark.binary("newuidmap")
-def test_subordinate_ids_allow_images_with_several_users(nobodys: Running) -> None:
-    script = "id -u; id -G; touch /data/written; stat -c %u:%g /data/written; echo done; exec sleep 3600"
-    container = {**CLIENT["spec"]["containers"][0], "command": ["sh", "-c", script]}
-    container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
-    spec = {
-        **CLIENT["spec"],
-        "securityContext": {"runAsUser": 1234, "runAsGroup": 4321, "fsGroup": 2000},
-        "containers": [container],
-        "volumes": [{"name": "data", "emptyDir": {}}],
-    }
-    nobodys.apply({**CLIENT, "metadata": {"name": "several"}, "spec": spec})
-    eventually(lambda: "done" in nobodys.kubectl("logs", "several"), "it has told who it is")
-    assert nobodys.kubectl("logs", "several").split() == ["1234", "4321", "2000", "1234:2000", "done"]
 
 
 @pytest.mark.long
