@@ -12,7 +12,7 @@ import tempfile
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
-from minik8s.learn import Verdict, build
+from minik8s.learn import CourseError, Verdict, build
 from minik8s.learn.course import NO_POD_NETWORK, Course
 from minik8s.learn.exercise import Exercise
 

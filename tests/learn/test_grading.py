@@ -4,8 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.learn import grading
-from minik8s.learn.exercise import CourseError, Verdict
+from minik8s.learn import CourseError, Verdict, grading
 
 
 @pytest.mark.parametrize("lacks_pod_network", [False, True])
