@@ -14,17 +14,20 @@ bytes free.
 
 import ctypes
 import errno
-import gzip
 import hashlib
 import importlib
 import io
 import os
 import posixpath
+import queue
 import signal
 import stat
+import struct
 import sys
 import tarfile
+import threading
 import zlib
+from collections.abc import Iterator
 from typing import IO, Any, Self
 
 _XATTR = "SCHILY.xattr."
@@ -38,6 +41,9 @@ _HEADERS = (
     tarfile.GNUTYPE_LONGNAME,
     tarfile.GNUTYPE_LONGLINK,
 )
+#: Name, mode, uid, gid, size, mtime, checksum, type, link target and the name's prefix.
+_PLAIN_HEADER = struct.Struct("100s8s8s8s12s12s8sc100s88x155s12x")
+_PLAIN_TYPES = (tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE)
 _MAX_HEADER = 1 << 20  # bytes
 _MAX_IMPLICIT = 32 << 20  # bytes of the names of omitted directories
 _MAX_TIME = (1 << 63) // 10**9  # seconds
@@ -46,7 +52,9 @@ _GZIP_MAGIC = b"\x1f\x8b\x08"
 #: A stream may also begin with one of the 16 skippable frames (RFC 8878, 3.1.2).
 _ZSTD_MAGICS = (b"\x28\xb5\x2f\xfd", *(bytes([0x50 + kind, 0x2A, 0x4D, 0x18]) for kind in range(16)))
 _ZSTD_WINDOW_LOG = 29  # 512 MiB, as containerd; the library's default refuses what `zstd --long=28` writes
+_GZIP_WINDOW_BITS = 31
 _CHUNK = 1 << 18
+_CHUNKS_AHEAD = 8
 _PR_SET_PDEATHSIG = 1
 _PROC_USER_INIT_INO = 0xEFFFFFFD  # the inode of the initial user namespace
 
@@ -70,6 +78,24 @@ class Budget:
             raise ValueError(f"it unpacks to more than the {self._size} bytes that the disk has for it{self._advice}")
 
 
+class _DiskBudget(Budget):
+    """A budget for the disk of ``/``, which other layers are filling at the same time."""
+
+    def __init__(self, directory: str, reserve: int) -> None:
+        disk = os.statvfs(directory)
+        super().__init__(max(0, disk.f_bavail * disk.f_frsize - reserve), directory)
+        self._reserve = reserve
+        self._unchecked = 0
+
+    def spend(self, size: int) -> None:
+        self._unchecked += size
+        if self._unchecked >= _CHUNK:
+            self._unchecked = 0
+            disk = os.statvfs("/")
+            self._remaining = min(self._remaining, disk.f_bavail * disk.f_frsize - self._reserve)
+        super().spend(size)
+
+
 class Hashing:
     """A reader that hashes what goes through it."""
 
@@ -85,21 +111,67 @@ class Hashing:
         return data
 
 
-class _Terminated:
-    """A tar stream followed by an end marker: some builders omit it, or even the last file's padding."""
+class _TarStream:
+    """A tar stream as a file that seeks forwards, or back into its last read. A thread decompresses and hashes ahead.
+
+    An end marker is appended: some builders omit it, or even the last file's padding.
+    """
 
     def __init__(self, source: Hashing) -> None:
-        self._source = source
-        self._zeros = 3 * tarfile.BLOCKSIZE
+        self._chunks: queue.Queue[bytes | Exception] = queue.Queue(_CHUNKS_AHEAD)
+        self._buffer = b""
+        self._start = 0  # the buffer's offset in the stream
+        self._position = 0
+        self._has_ended = False
         self.length = 0  # bytes that have come from the source
+        self._reader = threading.Thread(target=self._read_ahead, args=[source], daemon=True)
+        self._reader.start()
+
+    def _read_ahead(self, source: Hashing) -> None:
+        try:
+            while chunk := source.read(_CHUNK):
+                self._chunks.put(chunk)
+            self._chunks.put(b"")
+        except Exception as error:
+            self._chunks.put(error)
+
+    def _next_chunk(self) -> bytes:
+        if self._has_ended:
+            return b""
+        chunk = self._chunks.get()
+        if isinstance(chunk, Exception):
+            raise chunk
+        self.length += len(chunk)
+        self._has_ended = not chunk
+        return chunk or bytes(3 * tarfile.BLOCKSIZE)
 
     def read(self, size: int) -> bytes:
-        if data := self._source.read(size):
-            self.length += len(data)
-            return data
-        size = min(size, self._zeros)
-        self._zeros -= size
-        return bytes(size)
+        if size < 0:
+            raise tarfile.ReadError("invalid tar header: a negative size")
+        while self._position + size > self._start + len(self._buffer) and (chunk := self._next_chunk()):
+            consumed = min(self._position - self._start, len(self._buffer))
+            self._buffer = self._buffer[consumed:] + chunk
+            self._start += consumed
+        offset = self._position - self._start
+        data = self._buffer[offset : offset + size]
+        self._position += len(data)
+        return data
+
+    def tell(self) -> int:
+        return self._position
+
+    def seek(self, position: int) -> None:
+        if position < self._start:
+            raise tarfile.ReadError("invalid tar header: it leads backwards")
+        self._position = position
+
+    def seekable(self) -> bool:
+        return True
+
+    def drain(self) -> None:
+        while self._next_chunk():
+            pass
+        self._reader.join()
 
 
 class Member(tarfile.TarInfo):
@@ -107,16 +179,87 @@ class Member(tarfile.TarInfo):
 
     @classmethod
     def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
+        file: Any = archive.fileobj
+        if isinstance(file, _TarStream) and not archive.pax_headers:
+            offset = file.tell()
+            if member := cls._from_plain_header(file.read(tarfile.BLOCKSIZE), offset):
+                archive.offset = member.offset_data + member.size + -member.size % tarfile.BLOCKSIZE
+                return member
+            file.seek(offset)
         try:
             return super().fromtarfile(archive)
         except tarfile.InvalidHeaderError as error:  # type: ignore[attr-defined]
             # tarfile would take it for the end of the archive, and drop the remaining files in silence.
             raise tarfile.ReadError(f"invalid tar header: {error}") from None
 
+    @classmethod
+    def _from_plain_header(cls, block: bytes, offset: int) -> Self | None:
+        """Parse the valid header of a file, directory or link. Return None for any other, which tarfile then reads."""
+        try:
+            name, *numbers, kind, linkname, prefix = _PLAIN_HEADER.unpack(block)
+            mode, uid, gid, size, mtime, checksum = [int(number.rstrip(b"\0 "), 8) for number in numbers]
+        except (struct.error, ValueError):
+            return None
+        has_valid_size = size >= 0 if kind == tarfile.REGTYPE else size == 0
+        has_valid_checksum = checksum == sum(block) - sum(numbers[-1]) + sum(b" " * 8)
+        if kind not in _PLAIN_TYPES or not has_valid_size or not has_valid_checksum:
+            return None
+        name = name.partition(b"\0")[0]
+        if prefix[0]:
+            name = prefix.partition(b"\0")[0] + b"/" + name
+        member = cls(os.fsdecode(name))
+        member.type = kind
+        member.linkname = os.fsdecode(linkname.partition(b"\0")[0])
+        member.mode = mode
+        member.uid = uid
+        member.gid = gid
+        member.size = size
+        member.mtime = mtime
+        member.offset = offset
+        member.offset_data = offset + tarfile.BLOCKSIZE
+        return member
+
     def _proc_member(self, archive: tarfile.TarFile) -> tarfile.TarInfo:
         if self.type in _HEADERS and self.size > _MAX_HEADER:
             raise ValueError(f"the layer has a header of {self.size} bytes, larger than {_MAX_HEADER}")
         return super()._proc_member(archive)  # type: ignore[misc]
+
+
+class _GzipReader(io.RawIOBase):
+    """Decompresses a file of gzip members, in larger steps than ``gzip``. Corrupt data raises ValueError."""
+
+    def __init__(self, path: str, library: Any) -> None:
+        self._library = library
+        self._file = open(path, "rb")  # noqa: SIM115 - closed by close()
+        self._member = library.decompressobj(_GZIP_WINDOW_BITS)
+        self._input = b""
+
+    def read(self, size: int = -1) -> bytes:
+        if size <= 0:
+            return self.readall() if size else b""
+        while True:
+            self._input = self._input or self._file.read(_CHUNK)
+            is_exhausted = not self._input
+            if self._member.eof:
+                self._input = self._input.lstrip(b"\0")  # padding
+                if is_exhausted:
+                    return b""
+                if not self._input:
+                    continue
+                self._member = self._library.decompressobj(_GZIP_WINDOW_BITS)
+            try:
+                data = self._member.decompress(self._input, size)
+            except self._library.error as error:
+                raise ValueError(f"invalid gzip data: {error}") from None
+            self._input = self._member.unused_data if self._member.eof else self._member.unconsumed_tail
+            if data:
+                return data
+            if is_exhausted and not self._member.eof:
+                raise EOFError("the gzip data ends too early")
+
+    def close(self) -> None:
+        self._file.close()
+        super().close()
 
 
 class _ZstdReader(io.RawIOBase):
@@ -138,6 +281,14 @@ class _ZstdReader(io.RawIOBase):
         super().close()
 
 
+def _import_zlib() -> Any:
+    """Return zlib-ng if it is installed, which is faster, and else zlib."""
+    try:
+        return importlib.import_module("zlib_ng.zlib_ng")
+    except ImportError:
+        return zlib
+
+
 def _import_zstd() -> Any:
     if sys.version_info >= (3, 14):
         name = "compression.zstd"
@@ -156,7 +307,7 @@ def open_stream(path: str) -> IO[bytes]:
     with open(path, "rb") as file:
         magic = file.read(4)
     if magic.startswith(_GZIP_MAGIC):
-        return gzip.GzipFile(path)  # type: ignore[return-value]
+        return _GzipReader(path, _import_zlib())  # type: ignore[return-value]
     if magic in _ZSTD_MAGICS:
         return _ZstdReader(path, _import_zstd())  # type: ignore[return-value]
     return open(path, "rb")
@@ -239,12 +390,7 @@ class Layer:
             if self.implicit:
                 self.implicit.discard(os.path.realpath(path))
         elif member.isreg():
-            source = archive.extractfile(member)
-            assert source is not None
-            with open(path, "xb") as target:
-                while chunk := source.read(_CHUNK):
-                    self._budget.spend(len(chunk))  # a sparse file is longer here than in the archive
-                    target.write(chunk)
+            self._write_file(archive, member, path)
         elif member.issym():
             os.symlink(member.linkname, path)
         elif member.islnk():
@@ -260,6 +406,17 @@ class Layer:
             raise ValueError(f"the layer's entry {member.name!r} has a type {member.type!r} that is not supported")
         return True
 
+    def _write_file(self, archive: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
+        target = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        try:
+            for chunk in _content(archive, member):
+                self._budget.spend(len(chunk))  # a sparse file is longer here than in the archive
+                written = 0
+                while written < len(chunk):
+                    written += os.write(target, chunk[written:])
+        finally:
+            os.close(target)
+
     def _set_attributes(self, member: tarfile.TarInfo, path: str) -> None:
         """Apply an entry's owner, xattrs, mode and time. A directory's time is set at the end, after its contents."""
         try:
@@ -274,7 +431,7 @@ class Layer:
         for key, value in member.pax_headers.items():
             if key.startswith(_XATTR):
                 self._set_xattr(member, path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
-        if not os.path.islink(path):  # also a hard link to a symlink
+        if member.isreg() or not os.path.islink(path):  # also a hard link to a symlink
             os.chmod(path, member.mode & 0o7777)
         if member.isdir():
             self._directories[path] = member.mtime
@@ -316,6 +473,18 @@ class Layer:
                 raise ValueError(f"{path}: cannot set the xattr {name}: {error.strerror}") from error
 
 
+def _content(archive: tarfile.TarFile, member: tarfile.TarInfo) -> Iterator[bytes]:
+    """Yield the data of the entry whose header has just been read."""
+    source: Any = archive.extractfile(member) if member.issparse() else archive.fileobj
+    remaining = member.size
+    while remaining > 0:
+        chunk = source.read(min(remaining, _CHUNK))
+        if not chunk:
+            raise tarfile.ReadError("unexpected end of data")
+        remaining -= len(chunk)
+        yield chunk
+
+
 def _set_time(path: str, mtime: float) -> None:
     bounded = mtime if 0 <= mtime <= _MAX_TIME else 0
     os.utime(path, (bounded, bounded), follow_symlinks=False)
@@ -338,20 +507,17 @@ def main(blob: str, directory: str, diff_id: str, reserve: str) -> None:
     with open("/proc/self/uid_map", encoding="ascii") as ids:
         alone = user and ids.read().split()[2:] == ["1"]
     stream = Hashing(open_stream(blob), Budget.of_disk(directory, int(reserve)))
-    budget = Budget.of_disk(directory, int(reserve))
+    budget = _DiskBudget(directory, int(reserve))
     os.umask(0)
     os.chroot(directory)
     os.chdir("/")
     layer = Layer(budget, user=user, alone=alone)
-    terminated = _Terminated(stream)
-    with tarfile.open(  # type: ignore[call-overload]
-        fileobj=terminated, mode="r|", bufsize=_CHUNK, tarinfo=Member
-    ) as archive:
+    tar = _TarStream(stream)
+    with tarfile.open(fileobj=tar, mode="r:", tarinfo=Member) as archive:  # type: ignore[call-overload]
         layer.apply(archive)
-    if layer.end > terminated.length:
+    if layer.end > tar.length:
         raise ValueError("unexpected end of data")
-    while stream.read(1 << 16):
-        pass
+    tar.drain()
     actual = "sha256:" + stream.hasher.hexdigest()
     if actual != diff_id:
         raise ValueError(f"the layer's content has digest {actual}, its image says {diff_id}")
@@ -364,6 +530,7 @@ if __name__ == "__main__":
     sys.path += sys.argv[5:]
     try:
         main(*sys.argv[1:5])
-    except (OSError, ValueError, tarfile.TarError, EOFError, zlib.error) as error:
-        print(error, file=sys.stderr)
-        sys.exit(1)
+    except Exception as error:
+        is_expected = isinstance(error, OSError | ValueError | tarfile.TarError | EOFError)
+        print(error if is_expected else repr(error), file=sys.stderr, flush=True)
+        os._exit(1)  # to end the reading thread in order, libc would load a library, which the chroot lacks
