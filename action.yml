@@ -12,6 +12,7 @@ inputs:
   registry_name: {description: The registry's host name, default: kind-registry}
   registry_port: {description: The registry's port, default: "5000"}
   registry_enable_delete: {description: Let clients delete from the registry, default: "false"}
+  cache_key: {description: Keep downloaded image layers between runs under this key, default: ""}
   version: {description: The release of kind that the kind command reports, default: ""}
   wait: {description: No effect; the action always waits until the nodes are Ready, default: ""}
   verbosity: {description: No effect, default: ""}
@@ -24,6 +25,18 @@ outputs:
 runs:
   using: composite
   steps:
+    # Only the downloads are kept: actions/cache would lose the owners and xattrs of unpacked layers.
+    - if: inputs.cache_key != ''
+      id: archives
+      shell: bash
+      run: |
+        path=${MK8S_IMAGE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/mk8s/images}/archives
+        mkdir -p "$path" && echo "path=$path" >>"$GITHUB_OUTPUT"
+    - if: inputs.cache_key != ''
+      uses: actions/cache@v4
+      with:
+        path: ${{ steps.archives.outputs.path }}
+        key: mk8s-images-${{ runner.arch }}-${{ inputs.cache_key }}
     - id: cluster
       shell: bash
       env:

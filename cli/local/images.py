@@ -14,7 +14,7 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ImageBuildOptions, ImageLoadOptions, ImageOptions
+    from minik8s.cli.options.commands import ImageBuildOptions, ImageCacheOptions, ImageLoadOptions, ImageOptions
     from minik8s.cli.options.shared import ClusterNameFlags
     from minik8s.cli.util.session import Session
 
@@ -63,6 +63,13 @@ async def others(session: Session, options: ImageOptions) -> int:
     if verb != "ls" and not options.words:
         raise UsageError("at least one image is required")
     return _run(session, options, verb, *(["--", *options.words] if options.words else []))
+
+
+async def cache(session: Session, options: ImageCacheOptions) -> int:
+    """Run ``image cache`` or ``image prune``, depending on the command's name."""
+    if options.words:
+        raise UsageError(f"{options.command} takes no arguments")
+    return images.prune_cache() if options.command == "image prune" else images.show_cache()
 
 
 def _run(session: Session, options: ClusterNameFlags, *arguments: str) -> int:

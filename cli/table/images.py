@@ -41,4 +41,6 @@ IMAGES = (
     Command("image pull", "local.images:others", "Pull images from their registries", "NAME ...", _CLUSTER),
     Command("image ls", "local.images:others", "List the images on the nodes", "", _CLUSTER),
     Command("image rm", "local.images:others", "Remove images from the nodes", "NAME ...", _CLUSTER),
+    Command("image cache", "local.images:cache", "Show the cache of pulled layers that your clusters share"),
+    Command("image prune", "local.images:cache", "Remove the cached layers that no cluster needs"),
 )

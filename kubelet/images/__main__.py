@@ -87,6 +87,8 @@ class _NativeBackend:
 
     async def verify(self, names: list[str]) -> None:
         """Raise RuntimeServiceError if any of these images is damaged, and warn of lost owners."""
+        if loss := self.store.loss():
+            raise RuntimeServiceError(loss)
         for name in names:
             if warning := await self.store.warning(name):
                 print(f"warning: {warning}", file=sys.stderr)

@@ -42,6 +42,10 @@ def is_replaced(entry: Entry) -> bool:
     return not entry["repo_tags"] and (entry.get("replaced", False) or not entry["repo_digests"])
 
 
+def _name(image_id: str, entry: Entry) -> str:
+    return next(iter(entry["repo_tags"]), image_id)
+
+
 def _decode_index(data: bytes) -> dict[str, Entry]:
     images: dict[str, Entry] = dict(orjson.loads(data))
     for image_id, entry in images.items():
@@ -88,7 +92,9 @@ class ImageIndex:
         except InvalidImage as error:
             logger.error("image %s is left out of the index: %s", image_id, error)
             return False
-        if missing and entry["repo_tags"]:
+        if missing and missing[0].is_symlink():
+            logger.warning("image %s is gone from the image cache, and will be pulled again", _name(image_id, entry))
+        elif missing and entry["repo_tags"]:
             logger.error("%s of image %s is missing: %s", missing[0], entry["repo_tags"][0], REMEDY.format("it"))
         return not missing
 

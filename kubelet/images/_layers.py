@@ -6,17 +6,19 @@ import hashlib
 import logging
 import os
 import secrets
+import shutil
 import sys
 from base64 import urlsafe_b64encode
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.componentbase import wait
-from minik8s.componentbase.host import diskspace, programs, statefile
+from minik8s.componentbase.host import diskspace, imagecache, programs, statefile
 from minik8s.kubelet import trees
 from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.images import progress
 from minik8s.kubelet.images._owners import Mappings, Owners, current_mapping
 from minik8s.kubelet.images._seals import Seals
 from minik8s.kubelet.images.manifest import (
@@ -29,12 +31,15 @@ from minik8s.kubelet.images.registry import Registry
 
 if TYPE_CHECKING:
     from minik8s.kubelet.images.archive import Archive
+    from minik8s.kubelet.images.cache import CachedLayer, LayerCache
 
 logger = logging.getLogger(__name__)
 
 _UNPACK = str(Path(__file__).parent / "unpack.py")
 _LOCK_SECONDS = 0.05
 _RESERVE_DIVISOR = 10  # an image may take all of the free disk but a tenth
+_PARALLEL_LAYERS = 4
+_EXPANSION = 4  # a generous ratio of a layer's size on the disk to its download
 #: The prefix of the host image's layer, which is never collected: it is small and its users are not tracked.
 HOST_LAYER = "host-"
 
@@ -56,10 +61,28 @@ def open_lock(path: Path) -> int:
     return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
 
 
-class LayerStore:
-    """The layers of the store in ``root``. With ``repairs``, a fetch verifies and, if needed, replaces a layer."""
+@asynccontextmanager
+async def _locked(path: Path) -> AsyncIterator[None]:
+    """Hold a cross-process lock, polling until it is free."""
+    lock = open_lock(path)
+    try:
+        async for _ in wait.AsyncAttempts(None, _LOCK_SECONDS):
+            with suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+        yield
+    finally:
+        os.close(lock)
 
-    def __init__(self, root: Path, *, repairs: bool) -> None:
+
+class LayerStore:
+    """The layers of the store in ``root``. With ``repairs``, a fetch verifies and, if needed, replaces a layer.
+
+    With ``uses_cache``, a pulled layer is a symlink into the user's cache (:mod:`.cache`).
+    """
+
+    def __init__(self, root: Path, *, repairs: bool, uses_cache: bool) -> None:
+        self._uses_cache = uses_cache
         self._root = root
         self._repairs = repairs
         self._seals = Seals(root / "seals")
@@ -69,27 +92,13 @@ class LayerStore:
 
     def reserve(self) -> int:
         """Return the number of bytes that a pull or load starting now must leave free."""
-        return self._free_bytes() // _RESERVE_DIVISOR
+        return _reserve(self._root)
 
-    def _free_bytes(self) -> int:
-        disk = os.statvfs(self._root)
-        return disk.f_bavail * disk.f_frsize
-
-    @asynccontextmanager
-    async def _layer_lock(self, name: str) -> AsyncIterator[None]:
-        """Hold a layer's cross-process lock, polling until it is free."""
+    def _layer_lock(self, name: str) -> AbstractAsyncContextManager[None]:
         (self._root / "blobs").mkdir(parents=True, exist_ok=True)
         # Closed to other users, who must not be able to run an image's set-uid programs.
         self.directory.mkdir(mode=0o700, exist_ok=True)
-        lock = open_lock(self._root / "blobs" / f"{name}.lock")
-        try:
-            async for _ in wait.AsyncAttempts(None, _LOCK_SECONDS):
-                with suppress(BlockingIOError):
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    break
-            yield
-        finally:
-            os.close(lock)
+        return _locked(self._root / "blobs" / f"{name}.lock")
 
     async def fetch_config(self, source: "Registry | Archive", blob: Blob) -> bytes:
         """Download an image's configuration blob and return its bytes."""
@@ -103,29 +112,120 @@ class LayerStore:
             file.unlink()
         return data
 
-    async def fetch(self, source: "Registry | Archive", blob: Blob, diff_id: str, reserve: int) -> None:
-        """Download and unpack a layer unless it is already there, leaving ``reserve`` bytes of the disk free."""
-        name = layer_name(diff_id)
-        target = self.directory / name
-        async with self._layer_lock(name):
-            has_owners = target.exists() and await self._adapt(name) is Owners.RIGHT
-            if has_owners and not await self.needs_repair(target):
-                return
-            if blob.size > self._free_bytes() - reserve:
-                too_large = f"layer {blob.digest} has {blob.size} bytes, more than the disk has for it"
-                raise LayerTooLarge(f"{too_large}; {diskspace.no_space(self._root)}")
-            file = self._root / "blobs" / hexadecimal(blob.digest)
+    async def fetch(self, source: "Registry | Archive", layers: Sequence[tuple[Blob, str]]) -> None:
+        """Download and unpack, side by side, those of an image's ``(blob, diff id)`` that are not there yet."""
+        cache, limit = self._open_cache() if isinstance(source, Registry) else (None, 0)
+        reserve = self.reserve()
+        cache_reserve = _reserve(cache.directory) if cache else 0
+        slots = asyncio.Semaphore(_PARALLEL_LAYERS)
+        tracker = progress.current()
+
+        async def fetch_one(blob: Blob, diff_id: str) -> None:
+            target = self.directory / layer_name(diff_id)
+            async with slots, self._layer_lock(target.name):
+                has_owners = target.exists() and await self._adapt(target.name) is Owners.RIGHT
+                is_own = target.exists() and not target.is_symlink()
+                # A loaded image cannot be pulled again, so its layers are never the cache's.
+                may_keep = has_owners and (is_own or isinstance(source, Registry))
+                if not may_keep or await self.needs_repair(target):
+                    if cache and not is_own and isinstance(source, Registry):
+                        await self._fetch_cached(cache, source, blob, diff_id, cache_reserve)
+                    else:
+                        await self._fetch_own(source, blob, diff_id, reserve, may_keep=may_keep)
+            tracker.advance(blob.digest)  # also if another node has downloaded it
+
+        for blob, diff_id in layers:
+            if not (self.directory / layer_name(diff_id)).exists():
+                tracker.expect(blob.digest, blob.size)
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                for blob, diff_id in sorted(layers, key=lambda layer: -layer[0].size):
+                    tasks.create_task(fetch_one(blob, diff_id))
+        except ExceptionGroup as errors:
+            raise errors.exceptions[0] from errors.exceptions[0].__cause__
+        if cache:
+            await asyncio.to_thread(cache.trim, limit)
+
+    def _open_cache(self) -> "tuple[LayerCache | None, int]":
+        """Return the user's cache, if it is on and can hold layers, and its size limit."""
+        if not self._uses_cache:
+            return None, 0
+        from minik8s.kubelet.images import cache
+
+        try:
+            directory = imagecache.location()
+            if directory is None:
+                return None, 0
+            limit = cache.size_limit()
+        except imagecache.CacheError as error:
+            raise RuntimeServiceError(str(error)) from None
+        try:
+            imagecache.create(directory)
+        except (OSError, imagecache.CacheError) as error:
+            remedy = f"set {imagecache.VARIABLE} to a local directory of yours, or to {imagecache.OFF}"
+            logger.warning("cannot use the image cache %s (%s), so this cluster keeps its own layers: %s",
+                           directory, error, remedy)  # fmt: skip
+            return None, 0
+        return cache.LayerCache(directory), limit
+
+    async def _fetch_own(
+        self, source: "Registry | Archive", blob: Blob, diff_id: str, reserve: int, *, may_keep: bool
+    ) -> None:
+        """Download and unpack a layer into the store, leaving ``reserve`` bytes of the disk free."""
+        target = self.directory / layer_name(diff_id)
+        file = self._root / "blobs" / f"{target.name}.blob"
+        unpacked = target.with_name(target.name + ".new")
+        _require_room(self._root, blob, reserve)
+        try:
             await source.blob(blob, file)
-            unpacked = target.with_name(name + ".new")
-            await asyncio.to_thread(_make_empty, unpacked)
-            try:
-                implicit = await self._unpack(file, unpacked, diff_id, reserve)
-                await _in_thread(lambda: self._publish(unpacked, target, implicit, may_keep=has_owners))
-            except BaseException:  # what was unpacked by then may be most of the disk
-                await asyncio.to_thread(trees.remove, unpacked)
-                raise
-            finally:
-                file.unlink()
+            implicit = await _unpack(file, unpacked, diff_id, reserve)
+            file.unlink()  # or it would be flushed too
+            await _in_thread(lambda: self._publish(unpacked, target, implicit, may_keep=may_keep))
+        except BaseException:  # what was unpacked by then may be most of the disk
+            file.unlink(missing_ok=True)
+            await _in_thread(lambda: trees.remove(unpacked))
+            raise
+
+    async def _fetch_cached(
+        self, cache: "LayerCache", registry: Registry, blob: Blob, diff_id: str, reserve: int
+    ) -> None:
+        """Link to a layer in the cache, after downloading it if needed.
+
+        Any manifest can name a private layer's digests. So the download is skipped only if this server has delivered
+        the layer before, and grants it now.
+        """
+        name = layer_name(diff_id)
+        mapping = current_mapping()
+        async with _locked(cache.lock_path(name)):
+            entry = await asyncio.to_thread(cache.find, name, mapping, reads_files=self._repairs)
+            source = registry.source_of(blob)
+            if entry is None or source not in entry.sources or not await registry.grants(blob):
+                fresh = cache.new_entry(name, mapping)
+                try:
+                    implicit = await _unpack_into_cache(cache, fresh, registry, blob, diff_id, reserve)
+                    if entry is None:
+                        await _in_thread(lambda: fresh.publish(source, implicit))
+                        entry = fresh
+                    elif source not in entry.sources:
+                        entry.add_source(source)
+                finally:
+                    if entry is not fresh:
+                        await _in_thread(fresh.remove)
+            await _in_thread(lambda: self._link(cache, entry, name))
+
+    def _link(self, cache: "LayerCache", entry: "CachedLayer", name: str) -> None:
+        """Make a cache's entry the layer ``name``. The store gets the records too, which a backup needs."""
+        records = [
+            self._seals.copy(name, entry.seals, entry.files.name),
+            self._mappings.write(name, current_mapping(), durable=False),
+        ]
+        self._write_implicit(name, (entry.directory / "implicit").read_bytes())
+        statefile.sync_all(records)
+        target = self.directory / name
+        _make_way(target)
+        target.symlink_to(entry.link_target)
+        cache.register(self.directory)
+        statefile.sync(self.directory)
 
     async def owners(self, name: str) -> Owners:
         """Adapt a layer to this process's id mapping, and return whether its files then have their owners."""
@@ -135,13 +235,30 @@ class LayerStore:
             return await self._adapt(name)
 
     async def _adapt(self, name: str) -> Owners:
+        layer = self.directory / name
         try:
-            owners = await asyncio.to_thread(self._mappings.adapt, self.directory / name, current_mapping())
+            if layer.is_symlink():
+                owners = self._adopt_link(layer)
+            else:
+                owners = await asyncio.to_thread(self._mappings.adapt, layer, current_mapping())
         except OSError as error:
             raise RuntimeServiceError(f"failed to restore the owners of an image's files: {error}") from error
         if owners is Owners.RIGHT:
             self._right_owners.add(name)
         return owners
+
+    def _adopt_link(self, layer: Path) -> Owners:
+        """Return whether a cached layer has our mapping. It is never adapted, since other clusters share it."""
+        from minik8s.kubelet.images import cache
+
+        with suppress(OSError):  # the store may have been moved or copied since it made the link
+            cache.LayerCache.of_link(layer).register(self.directory)
+        return Owners.RIGHT if cache.mapping_of(layer) == current_mapping() else Owners.UNMAPPED
+
+    def deleted_cache(self) -> Path | None:
+        """Return the directory of a cache that has lost a layer of this store."""
+        lost = (layer for layer in self.directory.glob("*") if layer.is_symlink() and not layer.exists())
+        return next((layer.readlink().parents[2] for layer in lost), None)
 
     async def needs_repair(self, layer: Path) -> bool:
         return self._repairs and not await asyncio.to_thread(self._seals.is_intact, layer)
@@ -155,9 +272,7 @@ class LayerStore:
 
         With ``may_keep``, a ``target`` that has the same content stays.
         """
-        if implicit:
-            (self._root / "implicit").mkdir(exist_ok=True)
-            statefile.write(self._root / "implicit" / target.name, implicit)
+        self._write_implicit(target.name, implicit)
         self._seals.write(target.name, unpacked)
         if may_keep:
             if self._seals.is_intact(target):  # only the seal was missing
@@ -166,27 +281,17 @@ class LayerStore:
             logger.warning("%s was damaged: unpacked it again", target)
         self._replace(unpacked, target)
 
+    def _write_implicit(self, name: str, implicit: bytes) -> None:
+        if implicit:
+            (self._root / "implicit").mkdir(exist_ok=True)
+            statefile.write(self._root / "implicit" / name, implicit)
+
     def _replace(self, fresh: Path, target: Path) -> None:
-        if target.exists():
-            _set_aside(target)
+        statefile.sync_tree(fresh)
+        _make_way(target)
         self._mappings.write(target.name, current_mapping())
-        statefile.publish_tree(fresh, target)
-
-    @staticmethod
-    async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> bytes:
-        """Extract the layer ``blob`` into ``directory`` in a subprocess (:mod:`.unpack`), verifying ``diff_id`` and
-        leaving ``reserve`` bytes of the disk free.
-
-        Return the NUL-terminated paths of the parent directories that have no entry in the archive.
-        """
-        command = [sys.executable, "-I", "-S", "-X", "utf8", _UNPACK, str(blob), str(directory), diff_id, str(reserve)]
-        command += filter(os.path.isabs, sys.path)
-        if os.geteuid() != 0:
-            command = ["unshare", "--user", "--map-root-user", *command]
-        result = await programs.run_async(command, timeout=None)
-        if result.code:
-            raise RuntimeServiceError(f"failed to unpack layer {diff_id}: {result.last_error}")
-        return result.stdout
+        fresh.rename(target)
+        statefile.sync(self.directory)
 
     async def create_parents_layer(self, diff_ids: list[str], on_host: bool) -> str:
         """Create the extra top layer that restores the attributes of parent directories that the image's layer archives
@@ -235,7 +340,7 @@ class LayerStore:
                 continue
             try:
                 if suffix and name not in mounted:
-                    trees.remove(directory)
+                    _delete(directory)
                 elif name not in needed:
                     self._remove(directory)
             except PermissionError:
@@ -246,7 +351,76 @@ class LayerStore:
         self._seals.remove(layer.name)
         self._mappings.remove(layer.name)
         # If this is interrupted, the rest must not pass for the layer.
-        trees.remove(_set_aside(layer))
+        _delete(_set_aside(layer))
+
+
+def _reserve(directory: Path) -> int:
+    return shutil.disk_usage(directory).free // _RESERVE_DIVISOR
+
+
+def _require_room(directory: Path, blob: Blob, reserve: int) -> None:
+    if blob.size > shutil.disk_usage(directory).free - reserve:
+        too_large = f"layer {blob.digest} has {blob.size} bytes, more than the disk has for it"
+        raise LayerTooLarge(f"{too_large}; {diskspace.no_space(directory)}")
+
+
+async def _unpack_into_cache(
+    cache: "LayerCache", entry: "CachedLayer", registry: Registry, blob: Blob, diff_id: str, reserve: int
+) -> bytes:
+    """Download a layer, unless the cache has kept its archive, and unpack it into ``entry`` as :func:`_unpack` does."""
+    await asyncio.to_thread(cache.trim, sys.maxsize, free=reserve + _EXPANSION * blob.size)
+    _require_room(cache.directory, blob, reserve)
+    entry.directory.mkdir()
+    archive = cache.archive(registry.source_of(blob))
+    file = entry.directory / "blob"
+    if archive and archive.exists() and await registry.grants(blob):
+        shutil.move(archive, file)  # a damaged one thus fails only once
+    else:
+        await registry.blob(blob, file)
+    implicit = await _unpack(file, entry.files, diff_id, reserve)
+    if archive:
+        shutil.move(file, archive)
+    file.unlink(missing_ok=True)
+    return implicit
+
+
+async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> bytes:
+    """Extract the layer ``blob`` into ``directory`` in a subprocess (:mod:`.unpack`), verifying ``diff_id`` and
+    leaving ``reserve`` bytes of the disk free.
+
+    Return the NUL-terminated paths of the parent directories that have no entry in the archive.
+    """
+    await _in_thread(lambda: _make_empty(directory))
+    command = [sys.executable, "-I", "-S", "-X", "utf8", _UNPACK, str(blob), str(directory), diff_id, str(reserve)]
+    command += filter(os.path.isabs, sys.path)
+    if os.geteuid() != 0:
+        command = ["unshare", "--user", "--map-root-user", *command]
+    result = await programs.run_async(command, timeout=None)
+    if result.code:
+        raise RuntimeServiceError(f"failed to unpack layer {diff_id}: {result.last_error}")
+    return result.stdout
+
+
+def _make_way(layer: Path) -> None:
+    """Free a layer's name. Containers may have its files mounted, so they stay."""
+    if layer.exists():
+        _set_aside(layer)
+    else:
+        layer.unlink(missing_ok=True)  # a link into a deleted cache
+
+
+def _delete(layer: Path) -> None:
+    """Remove a layer. If it is the cache's, the cache drops it too, unless another cluster needs it."""
+    if not layer.is_symlink():
+        trees.remove(layer)
+        return
+    from minik8s.kubelet.images.cache import LayerCache
+
+    cache = LayerCache.of_link(layer)
+    entry = layer.readlink().parent
+    layer.unlink()
+    if entry.exists():
+        cache.trim(sys.maxsize, released=[entry.name])
 
 
 def _set_aside(layer: Path) -> Path:

@@ -49,9 +49,10 @@ class Mappings:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
 
-    def write(self, name: str, mapping: str) -> None:
+    def write(self, name: str, mapping: str, *, durable: bool = True) -> Path:
         self._folder.mkdir(exist_ok=True)
-        statefile.write(self._folder / name, mapping.encode())
+        statefile.write(self._folder / name, mapping.encode(), durable=durable)
+        return self._folder / name
 
     def remove(self, name: str) -> None:
         (self._folder / name).unlink(missing_ok=True)

@@ -156,6 +156,17 @@ class Registry:
             raise RuntimeServiceError(f"{self._reference}: manifests of type {kind!r} are not supported")
         return digest, data, kind
 
+    def source_of(self, blob: Blob) -> str:
+        """Return a name for ``blob`` as this server has it."""
+        assert self._origin is not None
+        return f"{self._origin.scheme}://{self._origin.netloc.decode()}/{blob.digest}"
+
+    async def grants(self, blob: Blob) -> bool:
+        """Return whether the registry would let us download ``blob``."""
+        url = f"{self._base}/blobs/{blob.digest}{self._query}"
+        async with _closing(await self._request("HEAD", url, {})) as response:
+            return response.is_success
+
     async def blob(self, blob: Blob, file: Path) -> None:
         """Download to ``file``, which exists only once its digest is verified."""
         partial = file.with_name(file.name + ".partial")

@@ -3,13 +3,14 @@
 ::
 
     images.json             the index: image id -> names, digests, size, configuration, layers
-    layers/<name>/          an unpacked layer, renamed into place once complete (named by layer_name)
+    layers/<name>/          an unpacked layer, renamed into place once complete (named by layer_name),
+                            or a symlink to a pulled layer in the user's cache (see cache.py)
     layers/<name>.<random>  a damaged layer that was replaced, kept while containers may have it mounted
     seals/<name>            the layer's checksums (see _seals.py)
     mappings/<name>         the id mapping that the layer was unpacked with (see _owners.py)
     implicit/<name>         the parent directories that this layer's archive omits, if any (see parents.py)
     host/<24 hex>/          the layer of the image mk8s.local/host (see host.py)
-    blobs/<hex>[.partial]   a layer being downloaded; removed once it is unpacked
+    blobs/<name>.blob       a layer being downloaded; removed once it is unpacked
     in-use/<container id>   the ids of the images that this container uses
 
 Writers take ``flock`` locks, so two nodes that pull the same image download it once. A layer is flushed to disk
@@ -29,7 +30,7 @@ from urllib.parse import urlsplit
 
 from minik8s.componentbase.host import statefile
 from minik8s.kubelet.cri.api import Image, ImageNotFound, RuntimeServiceError
-from minik8s.kubelet.images import _platforms, progress
+from minik8s.kubelet.images import _platforms
 from minik8s.kubelet.images._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
 from minik8s.kubelet.images._layers import HOST_LAYER, LayerStore, layer_name, open_lock
 from minik8s.kubelet.images._owners import Owners
@@ -46,6 +47,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
+_CLUSTER_STORE = ".images"
 _OWNERS = {
     Owners.UNMAPPED: "image {} was unpacked with subordinate ids that you no longer have: " + REMEDY.format("it"),
     Owners.UNKNOWN: "all files of image {} are root's, perhaps because it was unpacked without subordinate ids: "
@@ -84,12 +86,15 @@ class ImageStore:
 
     With ``repairs``, a pull or load reads the layers that are already there, and replaces damaged ones. That is too
     slow for a kubelet, which may pull at each start of a container.
+
+    A cluster's store, ``.images``, keeps pulled layers in the user's cache. One in a directory that the user chose
+    holds them itself.
     """
 
     def __init__(self, root: str, *, repairs: bool = False) -> None:
         self._root = Path(os.path.realpath(root))
         self._index = ImageIndex(self._root)
-        self._layers = LayerStore(self._root, repairs=repairs)
+        self._layers = LayerStore(self._root, repairs=repairs, uses_cache=Path(root).name == _CLUSTER_STORE)
         self._used_at = 0
         self._used = set[str]()
         self.host_layers = self._root / "host"
@@ -146,12 +151,29 @@ class ImageStore:
         if image_id is None:
             return False
         entry = self._index.entries()[image_id]
+        if not self._is_complete(entry):
+            return False
         owners = await self._owners(entry)
         if not entry.get("pinned"):
             return owners is Owners.RIGHT
         if owners is Owners.UNMAPPED:
             raise RuntimeServiceError(_OWNERS[owners].format(name))
         return True
+
+    def _is_complete(self, entry: Entry) -> bool:
+        return all((self.layers / name).is_dir() for name in layer_names(entry))
+
+    def loss(self) -> str:
+        """Return a message with the remedy if the cache was deleted under containers, else an empty string."""
+        entries = [self._index.entries().get(image_id) for image_id in self._in_use()]
+        is_intact = all(entry and self._is_complete(entry) for entry in entries)
+        cache = None if is_intact else self._layers.deleted_cache()
+        if cache is None:
+            return ""
+        return (
+            f"the image cache {cache} was deleted, and running containers have lost their images' files: "
+            "delete their pods, or run mk8s down and up; the images are then pulled again"
+        )
 
     async def _owners(self, entry: Entry) -> Owners:
         """Adapt an image's layers to this process's id mapping, and return whether its files have their owners."""
@@ -171,6 +193,8 @@ class ImageStore:
 
     async def damage(self, name: str) -> str:
         """Return a message with the remedy if files of an image are missing or truncated, else an empty string."""
+        if loss := self.loss():
+            return loss
         image_id = self._index.find(name)
         if image_id is None:
             return ""
@@ -260,7 +284,7 @@ class ImageStore:
     async def _usable_content(self, image_id: str) -> Entry | None:
         """Return an image's index entry without its names, or None if the image is gone or needs repair."""
         entry = self._index.entries().get(image_id)
-        if entry is None or await self._owners(entry) is not Owners.RIGHT:
+        if entry is None or not self._is_complete(entry) or await self._owners(entry) is not Owners.RIGHT:
             return None
         for name in layer_names({"diff_ids": entry["diff_ids"]}):
             if await self._layers.needs_repair(self.layers / name):
@@ -320,19 +344,11 @@ class ImageStore:
         """
         top_digest, data, lacks_platform = await _platforms.find_manifest(source.manifest, tag_or_digest)
         image_manifest = manifest(data)
-        reserve = self._layers.reserve()
         config = await self._layers.fetch_config(source, image_manifest.config)
         if lacks_platform:
             _platforms.check_configuration(config)
         settings, diff_ids = configuration(config, len(image_manifest.layers))
-        layers = list(zip(image_manifest.layers, diff_ids, strict=True))
-        tracker = progress.current()
-        for layer, diff_id in layers:
-            if not (self.layers / layer_name(diff_id)).exists():
-                tracker.expect(layer.digest, layer.size)
-        for layer, diff_id in layers:
-            await self._layers.fetch(source, layer, diff_id, reserve)
-            tracker.advance(layer.digest)  # also if another node has downloaded it
+        await self._layers.fetch(source, list(zip(image_manifest.layers, diff_ids, strict=True)))
         image_id = image_manifest.config.digest
         size = sum(layer.size for layer in image_manifest.layers)
         on_host = on_host or self._index.entries().get(image_id, {}).get("on_host", False)

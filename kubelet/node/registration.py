@@ -77,6 +77,7 @@ class NodeRegistration:
         self._sent_at = 0.0
         self._image_list: list[Image] = []
         self._image_list_expiry = 0.0
+        self._image_loss = ""
         #: Why the last attempt to register failed; empty once one has succeeded.
         self.failure = ""
         self._state = state or NodeState()
@@ -216,6 +217,10 @@ class NodeRegistration:
         is_ready, detail = conditions.get("RuntimeReady", (False, "no answer"))
         if not is_ready:
             problems.append(f"container runtime not ready: RuntimeReady=false reason:{detail}")
+        _, loss = conditions.get("ImagesIntact", (True, ""))  # only of the native runtime
+        if loss and loss != self._image_loss:
+            self._record_event("Warning", "ImageCacheDeleted", loss)
+        self._image_loss = loss
         is_ready, detail = conditions.get("NetworkReady", (False, "no answer"))
         before = self.network_problem
         self._state.network_error = "" if is_ready else detail

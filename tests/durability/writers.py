@@ -271,6 +271,7 @@ TRANSIENT = {
     "partition",
     "trace on",
     "trace off",
+    "image prune",
 }
 
 #: These write only through a server, like ``create configmap`` above. A name covers its subcommands.
@@ -292,6 +293,7 @@ READ_ONLY = {
         "store check",
         "snapshot ls",
         "token list",
+        "image cache",
         "image ls",
         "federation get",
         "why",

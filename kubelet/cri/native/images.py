@@ -69,6 +69,10 @@ class NativeImages:
         if not image.startswith(HOST_PREFIX):
             self._store.remove(image)
 
+    def loss(self) -> str:
+        """Return a message with the remedy if containers have lost their files with the image cache, else ""."""
+        return self._store.loss()
+
     async def damage(self, image: str) -> str:
         """Return a message with the remedy if the image's files are damaged, else an empty string."""
         return await self._store.damage(image)

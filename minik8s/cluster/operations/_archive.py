@@ -39,7 +39,9 @@ def walk(root: Path, name: str, is_wanted: Callable[[str], bool]) -> Iterator[tu
     pending = [name]
     while pending:
         name = pending.pop()
-        if not is_wanted(name):
+        # A layer that has gone with the user's image cache will be pulled again.
+        is_lost_layer = os.path.dirname(name) == "nodes/.images/layers" and not (root / name).exists()
+        if is_lost_layer or not is_wanted(name):
             continue
         status = os.stat(root / name, follow_symlinks=_is_structure(name))
         yield name, status

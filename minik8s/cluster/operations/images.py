@@ -149,6 +149,24 @@ def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int
     return rootless.inside(home, work)
 
 
+def show_cache() -> int:
+    """Describe the user's cache of pulled layers, with inherited output. Return an exit code."""
+    return _run_on_cache("show")
+
+
+def prune_cache() -> int:
+    """Remove the cached layers that no cluster needs, with inherited output. Return an exit code."""
+    from minik8s.cluster.operations import down
+
+    # No cluster has this name, so a plain user gets new namespaces, with the ids that they have now.
+    return down.with_pod_owners(Home(f"prune-{os.urandom(6).hex()}"), lambda: _run_on_cache("prune"))
+
+
+def _run_on_cache(verb: str) -> int:
+    command = [sys.executable, "-P", "-m", "minik8s.kubelet.images.cachecommand", verb]
+    return programs.run_attached(command, env=control.environment()).code
+
+
 def can_only_be_a_file(source: str) -> bool:
     """Return whether the argument looks like a file path and cannot be an image name."""
     return source.startswith(("-", ".", "/")) or source.endswith((".tar", ".gz", ".tgz", ".zst"))
