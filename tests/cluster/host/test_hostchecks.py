@@ -191,6 +191,19 @@ def test_the_fix_as_printed_mends_the_machine(mk8s_on, tmp_path, script, check, 
     assert f"ok       {check}" in said, said
 
 
+@pytest.mark.binary("sysctl")
+def test_the_sysctl_as_printed_allows_user_namespaces_now_and_after_a_boot(mk8s_on, tmp_path):
+    (tmp_path / "inside").write_text(
+        "echo 0 >/proc/sys/user/max_user_namespaces; become='setpriv --inh-caps=-all --ambient-caps=-all'\n"
+        f"check='user namespaces'{MEND}"
+        'cp /etc/sysctl.d/*.conf kept; exec $become "$@"'
+    )
+    script = "mount -t tmpfs boot /etc/sysctl.d; become='unshare -U --map-user=1000 --map-group=1000 --keep-caps sh -e inside'"
+    _, said = mk8s_on(script, "doctor")
+    assert "ok       user namespaces" in said, said
+    assert (tmp_path / "kept").read_text() == "user.max_user_namespaces=15000\n"
+
+
 def test_a_plain_user_gets_one_line_of_warning(python_on):
     code = (
         "from minik8s.cluster.host.hostchecks import Progress, Spec, preflight;"
