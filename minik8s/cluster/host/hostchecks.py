@@ -268,6 +268,23 @@ def _lingering(host: Host) -> Finding | None:
     return Finding(", and ".join(missing), lost, commands=commands, brief=lost)
 
 
+def _server_profiles() -> list[str]:
+    """Return the servers, common in images, for which this machine's AppArmor has a profile."""
+    if not os.path.isdir(remedies.POLICY_NAMESPACE.parent):
+        return []
+    servers = ("mysqld", "mariadbd", "mosquitto")
+    return [server for server in servers if any(remedies.PROFILES.glob(f"*{server}"))]
+
+
+def _policy_namespace(host: Host) -> Finding | None:
+    if os.path.isdir(remedies.POLICY_NAMESPACE):
+        return None
+    servers = " and ".join(_server_profiles())
+    lost = f"{servers} in a pod may be denied its files"
+    condition = f"this machine has an AppArmor profile for {servers}"
+    return Finding(condition, lost, commands=remedies.policy_namespace(), brief=lost)
+
+
 def _inotify(host: Host) -> Finding | None:
     try:
         _trials.take_inotify()
@@ -395,6 +412,9 @@ CHECKS = (
         _delegation,
     ),
     Check(LINGERING, _needs_lingering, _lingering),
+    Check(
+        "server profiles", lambda host: host.native and not has_root() and bool(_server_profiles()), _policy_namespace
+    ),
     Check("inotify", lambda host: host.has_nodes, _inotify),
     Check("home", lambda host: host.has_nodes, _home),
     Check("firewall", lambda host: True, _firewall, is_required=True),

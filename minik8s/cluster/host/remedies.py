@@ -25,6 +25,9 @@ _MANAGERS: dict[str, tuple[str, dict[str, str]]] = {
 }
 _APPARMOR = "kernel.apparmor_restrict_unprivileged_userns"
 APPARMOR_FILE = "/etc/apparmor.d/minik8s"
+#: Containers enter it, so that the host's profiles do not attach to their programs (``kubelet/cri/shim/apparmor.py``).
+POLICY_NAMESPACE = Path("/sys/kernel/security/apparmor/policy/namespaces/minik8s")
+PROFILES = Path("/etc/apparmor.d")
 #: Scripts that start clusters. AppArmor finds a script's profile by the script's path, not by its interpreter's.
 _SCRIPTS = ("mk8s", "pytest")
 #: Settings that forbid a plain user's namespaces when 0, and a value that allows them.
@@ -172,12 +175,21 @@ def _apparmor_path(program: str) -> str:
 
 def apparmor_installation() -> tuple[Command, ...]:
     """Return the commands that load :func:`apparmor_profile` now, and at each boot."""
+    return _apparmor_loading(apparmor_profile(), APPARMOR_FILE)
+
+
+def policy_namespace() -> tuple[Command, ...]:
+    """Return the commands that create :data:`POLICY_NAMESPACE` now, and at each boot. A profile in it does that."""
+    return _apparmor_loading("profile :minik8s:placeholder { }", f"{APPARMOR_FILE}-containers")
+
+
+def _apparmor_loading(text: str, file: str) -> tuple[Command, ...]:
     # It is loaded first: a file that the parser rejects would fail AppArmor's start at every boot.
-    draft = "/run/minik8s.apparmor"
+    draft = f"/run/{os.path.basename(file)}.apparmor"
     return (
-        Command(("tee", draft), tuple(apparmor_profile().splitlines())),
+        Command(("tee", draft), tuple(text.splitlines())),
         _command("apparmor_parser", "--replace", "--skip-cache", draft),
-        _command("mv", draft, APPARMOR_FILE),
+        _command("mv", draft, file),
     )
 
 

@@ -1,0 +1,21 @@
+"""A plain user is told when the host's AppArmor profile for a server would confine a pod."""
+
+from types import SimpleNamespace
+
+from minik8s.cluster.host import hostchecks, remedies
+
+
+def test_a_servers_profile_is_a_finding_until_the_policy_namespace_exists(tmp_path, monkeypatch):
+    monkeypatch.setattr(remedies, "PROFILES", tmp_path)
+    monkeypatch.setattr(remedies, "POLICY_NAMESPACE", tmp_path / "minik8s")
+    monkeypatch.setattr(hostchecks, "has_root", lambda: False)
+    host = SimpleNamespace(native=True)
+    [check] = [check for check in hostchecks.CHECKS if check.name == "server profiles"]
+    assert not check.applies(host)
+    (tmp_path / "usr.sbin.mysqld").touch()
+    assert check.applies(host)
+    finding = check.run(host)
+    assert "mysqld" in finding.lost
+    assert "profile :minik8s:placeholder { }" in remedies.shown(finding.commands)
+    remedies.POLICY_NAMESPACE.mkdir()
+    assert check.run(host) is None
