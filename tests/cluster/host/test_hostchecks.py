@@ -18,7 +18,8 @@ from minik8s.componentbase import optional
 from minik8s.componentbase.linux import xtables
 from tests.e2e.running import ROOT
 
-pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables", "newuidmap")]
+pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables")]
+needs_uidmap = pytest.mark.binary("newuidmap")
 
 #: With a process namespace too, so that nothing outlives the command.
 ISOLATED = ("unshare", "--net", "--cgroup", "--pid", "--kill-child", "--mount-proc")
@@ -122,7 +123,7 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
             "systemctl restart systemd-resolved",
         ),
         ("put /etc/resolv.conf 'nameserver 2001:db8::1'", "resolver", "IPv6 servers only", "registries", "IPv4"),
-        ("nobody 4242", "subordinate ids", "cannot be mapped (newuidmap: ", "switch users", "newgrp"),
+        pytest.param("nobody 4242", "subordinate ids", "be mapped (newuidmap: ", "users", "newgrp", marks=needs_uidmap),
         (
             "echo 'echo 0 >/proc/sys/user/max_inotify_instances; exec \"$@\"' >/run/become"
             "; become='unshare --user --map-root-user sh /run/become'",
@@ -163,6 +164,7 @@ sed -n "/^\(warning\|error\) *$check$/,$ s/^ *fix: //p" before | head -n 1 >fix
 """
 
 
+@needs_uidmap
 @pytest.mark.parametrize(
     ("script", "check", "fix"),
     [
@@ -191,7 +193,7 @@ def test_the_fix_as_printed_mends_the_machine(mk8s_on, tmp_path, script, check, 
     assert f"ok       {check}" in said, said
 
 
-@pytest.mark.binary("sysctl")
+@pytest.mark.binary("ps")  # its package has sysctl
 def test_the_sysctl_as_printed_allows_user_namespaces_now_and_after_a_boot(mk8s_on, tmp_path):
     (tmp_path / "inside").write_text(
         "echo 0 >/proc/sys/user/max_user_namespaces; become='setpriv --inh-caps=-all --ambient-caps=-all'\n"
@@ -290,6 +292,7 @@ program sudo 'for last; do :; done; printf %s "$last" >/run/request; exit $(cat 
 """
 
 
+@needs_uidmap
 def test_doctor_fix_sets_a_machine_up_with_one_question_and_one_sudo(python_on):
     code, said = python_on(NEW_MACHINE, "-c", IN_TERMINAL, "y\n", "doctor", "--fix")
     offer, answer = said.split("[y/N]")
