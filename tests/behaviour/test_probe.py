@@ -2,10 +2,13 @@
 
 import contextlib
 import signal
+import time
 
 import pytest
 
+from minik8s.apimachinery import meta
 from minik8s.cluster.operations import probe
+from minik8s.cluster.operations.probe import _objects
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.testing.cluster import KubectlError
@@ -23,9 +26,9 @@ def provider(cluster, deployment_name, monkeypatch, tmp_path):
     return provider_of(cluster.home if cluster.own else Home(cluster.folder.name, cluster.folder.parent))
 
 
-def run(provider, timeout=None, **options):
+def run(provider, **options):
     """The machine's resolver is not the test's to ask."""
-    return probe.run(provider, timeout=timeout or stretched(60), outside_names=False, **options)
+    return probe.run(provider, timeout=stretched(60), outside_names=False, **options)
 
 
 def assert_leaves_nothing(cluster):
@@ -89,28 +92,24 @@ def test_every_step_passes_beside_a_quota_and_a_default_deny_policy(cluster, pro
 
 
 @pytest.mark.native_only
-def test_steps_that_admission_refuses_are_skipped_and_not_passed(cluster, provider):
+def test_refused_steps_are_skipped_and_an_abandoned_namespace_is_removed(cluster, provider, monkeypatch):
+    monkeypatch.setattr(_objects, "LIFETIME", 1)
+    abandoned = cluster.apply(_objects.namespace("mk8s-doctor-killed", needs_root=False))[0]
+    cluster.wait_until(lambda: time.time() > meta.parse_time(abandoned["metadata"]["creationTimestamp"]) + 2)
     with pod_policy(cluster, "false"):
         report = run(provider)
     assert [result.step for result in report.results if result not in report.skipped] == ["write"]
     assert "house rules" in report.skipped[0].detail
-    assert_leaves_nothing(cluster)
+    cluster.wait_until(lambda: not cluster.list("namespaces", PROBES), timeout=60)
 
 
 @pytest.mark.native_only
-def test_the_first_failure_ends_the_probe_and_says_what_it_saw(cluster, provider):
-    def pause_scheduler(result):
-        if result.step == "write":
-            cluster.kill("scheduler", signal.SIGSTOP)
-
-    try:
-        report = run(provider, stretched(3), on_result=pause_scheduler)
-    finally:
-        cluster.kill("scheduler", signal.SIGCONT)
-    assert report.failure == report.results[-1]
-    assert report.failure.step == "scheduling"
-    assert "the pod for node-1 is Pending, and has no node\nscheduler is paused" in report.failure.detail
-    cluster.wait_until(lambda: not cluster.list("namespaces", PROBES))
+def test_the_first_failure_ends_the_probe_and_says_what_it_saw(cluster, provider, monkeypatch):
+    monkeypatch.setattr(_objects, "_WRITE_AND_READ", "echo x >/dev/full")
+    report = run(provider)
+    assert [result.step for result in report.results] == ["write", "scheduling", "volume"]
+    assert report.failure.detail.startswith("the pod for node-1 is Failed\nError: sh: ")
+    cluster.wait_until(lambda: not cluster.list("namespaces", PROBES), timeout=60)
 
 
 @pytest.mark.native_only

@@ -52,7 +52,7 @@ class Session:
         self.outside_names = outside_names
         self.namespace = meta.generate_name("mk8s-doctor-")
         #: Whether the namespace may exist.
-        self.has_written = False
+        self._has_written = False
         self.servers: list[Server] = []
         self.user: int | None = None
         self.can_serve = True
@@ -67,14 +67,20 @@ class Session:
         """Create an object, in the probe's namespace if its kind has one. Raises Skipped if it is refused."""
         resource = resources.by_kind(obj["apiVersion"], obj["kind"])
         assert resource
-        try:
-            return await self.api(resource.plural, obj["apiVersion"]).create(
-                obj, self.namespace if resource.namespaced else None
-            )
-        except ApiError as error:
-            if error.code in _REFUSALS:
-                raise Skipped(f"the cluster refuses the probe's {obj['kind']}: {error.message}") from None
-            raise
+        api = self.api(resource.plural, obj["apiVersion"])
+        namespace = self.namespace if resource.namespaced else None
+
+        async def attempt() -> Object:
+            try:
+                return await api.create(obj, namespace)
+            except ApiError as error:
+                if error.already_exists:  # the answer to an earlier attempt was lost
+                    return await api.get(meta.name(obj), namespace)
+                if error.code in _REFUSALS:
+                    raise Skipped(f"the cluster refuses the probe's {obj['kind']}: {error.message}") from None
+                raise
+
+        return await self.retry(attempt)  # after a restart, a webhook may need a moment
 
     async def retry(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
         """Repeat an attempt while it raises Pending or a request fails. After the timeout, raise what it last saw."""
@@ -116,17 +122,21 @@ class Session:
         text, errors = (received[each].decode(errors="replace").strip() for each in (streams.STDOUT, streams.STDERR))
         return Output(code, text, errors)
 
-    async def delete_abandoned(self, now: float) -> None:
-        """Delete the namespaces of probes that were killed. ``now`` is the API server's time."""
+    async def create_namespace(self, *, needs_root: bool) -> None:
+        """Create the probe's namespace, and delete those of probes that were killed."""
         namespaces = self.api("namespaces")
-        for other in (await namespaces.list(label_selector=f"{_objects.LABEL}=true"))["items"]:
+        others = await self.retry(lambda: namespaces.list(label_selector=f"{_objects.LABEL}=true"))
+        self._has_written = True
+        own = await self.create(_objects.namespace(self.namespace, needs_root=needs_root))
+        now = meta.parse_time(own["metadata"]["creationTimestamp"])
+        for other in others["items"]:
             if now - meta.parse_time(other["metadata"]["creationTimestamp"]) > _objects.LIFETIME:
                 with contextlib.suppress(ApiError):  # another probe was faster
                     await namespaces.delete(meta.name(other), uid=meta.uid(other))
 
     async def clean_up(self, *, has_failed: bool) -> str:
         """Delete the namespace and its volume, and wait until they are gone. Return what is left, or ""."""
-        if not self.has_written:
+        if not self._has_written:
             return ""
         try:
             async with asyncio.timeout(_BRIEF_CLEAN_UP if has_failed else self.timeout):

@@ -73,9 +73,7 @@ def _may_lack_users(spec: Spec) -> bool:
 async def _write(session: Session) -> str:
     if session.spec.is_worker:
         raise Skipped("a worker's credentials may not create pods; run mk8s doctor on a control plane")
-    session.has_written = True
-    created = await session.create(_objects.namespace(session.namespace, needs_root=_may_lack_users(session.spec)))
-    await session.delete_abandoned(meta.parse_time(created["metadata"]["creationTimestamp"]))
+    await session.create_namespace(needs_root=_may_lack_users(session.spec))
 
     async def has_account() -> None:
         if not (await session.api("serviceaccounts").list(session.namespace))["items"]:

@@ -1,0 +1,44 @@
+"""The probe looks up only names that the user's objects have, and compares the answers."""
+
+import pytest
+
+from minik8s.cluster.operations.probe import _outside
+
+
+def running(image, image_id=""):
+    return {"spec": {"containers": [{"image": image}]}, "status": {"containerStatuses": [{"imageID": image_id}]}}
+
+
+@pytest.mark.parametrize(
+    ("pod", "names"),
+    [
+        (running("registry.example:5000/shop:1"), ["registry.example"]),
+        (running("nginx", "docker.io/library/nginx@sha256:0"), ["docker.io"]),
+        (running("team/shop:1", "sha256:0"), []),
+        (running("mk8s.local/host"), []),
+        (running("localhost:5001/shop"), []),
+        (running("192.0.2.1:5000/shop"), []),
+    ],
+)
+def test_a_registry_counts_if_an_image_names_it_or_came_from_it(pod, names):
+    assert _outside.names([pod], []) == names
+
+
+def test_names_that_dns_outside_does_not_answer_are_left_out(tmp_path, monkeypatch):
+    (tmp_path / "hosts").write_text("192.0.2.1 pinned.example\n")
+    monkeypatch.setattr(_outside, "_HOSTS", tmp_path / "hosts")
+    targets = ["db.example.", "pinned.example", "db.shop.svc.cluster.local", "host.minik8s.internal", None]
+    assert _outside.names([], [{"spec": {"externalName": target}} for target in targets]) == ["db.example"]
+
+
+@pytest.mark.parametrize(
+    ("on_machine", "in_pod", "agrees"),
+    [
+        ({"10.0.0.1", "10.0.0.2"}, {"10.0.0.2"}, True),
+        ({"93.184.0.1"}, {"93.184.0.2"}, True),
+        ({"10.0.0.1"}, {"93.184.0.2"}, False),
+        ({"93.184.0.1"}, set(), False),
+    ],
+)
+def test_answers_agree_if_they_overlap_or_are_all_public(on_machine, in_pod, agrees):
+    assert _outside.agree(on_machine, in_pod) == agrees
