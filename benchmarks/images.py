@@ -2,10 +2,10 @@
 
     sudo .venv/bin/python -m benchmarks.images [--runs 3] [--files 18000] [--directory DIR] [--baseline CHECKOUT]
 
-The image has four layers with about 500 MB of this machine's files, and docker-registry serves it on loopback. With more
-``--files``, the same files are cut into pieces. ``--directory`` keeps the image and all files. Each time runs from
+The image has four layers with about 500 MB of this machine's files, and docker-registry serves it on loopback. With
+more ``--files``, the same files are cut into pieces. ``--directory`` keeps the image and all files. Each time runs from
 the command until the container has run. The plain user is ``nobody``, with subordinate ids, and must be able to read
-the checkout. All runs in network and mount namespaces of its own. CPU time is the whole machine's, so keep it quiet.
+the checkout. It all runs in network and mount namespaces of its own. CPU time is the whole machine's, so keep it quiet.
 """
 
 import argparse
