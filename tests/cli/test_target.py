@@ -16,6 +16,7 @@ from minik8s.cli.__main__ import main
 from minik8s.cli.table import COMMANDS
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import roots, selection, target
 from minik8s.cluster.state.home import Home
 from tests.conftest import REPOSITORY
@@ -258,6 +259,21 @@ def test_a_clusters_name_selects_its_context(machine):
     assert target.resolve("shop", context="production").context == "production"
     with pytest.raises(ClusterError, match="has no context of the cluster shop"):
         target.resolve("shop", str(machine.user_file))
+
+
+def test_operations_on_a_clones_cluster_refuse_another_current_context(machine, capsys):
+    for name in ("docker-compose.yml", "small.yml"):
+        Path(name).touch()
+    exported = machine.folder / "kubeconfig"
+    machine.local.write_kubeconfig(exported, "mk8s-compose")
+    machine.add_production_to(exported)
+    machine.patch.setenv("KUBECONFIG", str(exported))
+    machine.patch.setenv("DOCKER_HOST", f"unix://{machine.folder}/no-engine")
+    provider = provider_of(Home("compose"))
+    with pytest.raises(ClusterError, match="is another cluster's") as refusal:
+        _ = provider.kubeconfig
+    assert main(str(refusal.value).partition("first: mk8s ")[2].split()) == 0
+    assert provider.kubeconfig == exported
 
 
 def test_another_context_of_the_same_cluster_stays_current(machine):

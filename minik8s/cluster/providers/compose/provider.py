@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import os
 import re
+import shlex
 import signal
 import time
 from collections.abc import Iterator
@@ -29,7 +30,7 @@ from minik8s.cluster.providers.compose import _files, provision, toolbox
 from minik8s.cluster.providers.compose._containers import SERVICE, STAND_IN_SUFFIX
 from minik8s.cluster.providers.compose._project import OVERRIDE, Container, Project, environment_of, mount_at
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
-from minik8s.cluster.state import inventory, origin, selection
+from minik8s.cluster.state import inventory, origin, selection, target
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
 from minik8s.cluster.state.spec import Spec
@@ -82,7 +83,13 @@ class ComposeProvider(Provider):
     def kubeconfig(self) -> Path:
         if not self.is_clone:
             return self.home.own_kubeconfig
-        return Path(selection.clone_kubeconfig() or self.project.directory / "kubeconfig")
+        exported = Path(selection.clone_kubeconfig() or self.project.directory / "kubeconfig")
+        if context := target.resolve(self.home.name, str(exported)).context:  # the user may edit this file
+            raise ClusterError(
+                f"the current context of {exported} is another cluster's; select this one first: "
+                f"mk8s config use-context {shlex.quote(context)} --kubeconfig {shlex.quote(str(exported))}"
+            )
+        return exported
 
     @property
     def start_command(self) -> str:
