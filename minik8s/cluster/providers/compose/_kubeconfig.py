@@ -14,8 +14,8 @@ from minik8s.componentbase.host import userfile
 
 
 def write_kubeconfig(content: bytes, target: Path) -> None:
-    """Write our entries into the kubeconfig. A new one belongs to the owner of its directory. Raises OSError, also if an
-    unrelated file has that name.
+    """Write our entries into the kubeconfig. A new one belongs to the owner of its directory. Raises OSError, also
+    if an unrelated file has that name.
     """
     kubeconfig = orjson.loads(content)
     names = [cluster["name"] for cluster in _read_kubeconfig(target).get("clusters") or []]
