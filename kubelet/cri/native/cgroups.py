@@ -7,6 +7,7 @@ starts at its delegated systemd unit. Limits of missing controllers are skipped.
 
 import errno
 import logging
+import math
 import os
 from collections.abc import Sequence
 from contextlib import suppress
@@ -55,13 +56,19 @@ def describe_missing(controllers: Sequence[str]) -> str:
 
 
 def cpu_weight(shares: int) -> int:
-    """Convert v1's ``cpu.shares`` (2 to 262144) to v2's ``cpu.weight`` (1 to 10000), as runc does."""
+    """Convert v1's ``cpu.shares`` (2 to 262144) to v2's ``cpu.weight`` (1 to 10000), as the kubelet does for a pod."""
     return 1 + (max(2, min(shares, 262144)) - 2) * 9999 // 262142
 
 
-def settings(resources: LinuxResources, version: int) -> list[tuple[str, str, str]]:
+def _container_cpu_weight(shares: int) -> int:
+    """Convert as runc does: along a parabola in the logarithms, through both ends and the defaults, 1024 and 100."""
+    bits = math.log2(max(2, min(shares, 262144)))
+    return math.ceil(10 ** ((bits - 1) * (bits + 126) / 612))
+
+
+def settings(resources: LinuxResources, version: int, *, is_container: bool = False) -> list[tuple[str, str, str]]:
     """Return the ``(controller, file, value)`` writes that apply ``resources``. As in CRI, 0 means unset."""
-    return _v1_settings(resources) if version == 1 else _v2_settings(resources)
+    return _v1_settings(resources) if version == 1 else _v2_settings(resources, is_container)
 
 
 def _v1_settings(resources: LinuxResources) -> list[tuple[str, str, str]]:
@@ -80,7 +87,7 @@ def _v1_settings(resources: LinuxResources) -> list[tuple[str, str, str]]:
     return writes
 
 
-def _v2_settings(resources: LinuxResources) -> list[tuple[str, str, str]]:
+def _v2_settings(resources: LinuxResources, is_container: bool) -> list[tuple[str, str, str]]:
     """The controller of each write is "", since v2 has a single hierarchy."""
     files = {}
     if resources.memory_limit_in_bytes > 0:
@@ -88,7 +95,8 @@ def _v2_settings(resources: LinuxResources) -> list[tuple[str, str, str]]:
         files["memory.swap.max"] = "0"
         files["memory.oom.group"] = "1"
     if resources.cpu_shares > 0:
-        files["cpu.weight"] = str(cpu_weight(resources.cpu_shares))
+        convert = _container_cpu_weight if is_container else cpu_weight
+        files["cpu.weight"] = str(convert(resources.cpu_shares))
     if resources.cpu_quota != 0:
         quota = "max" if resources.cpu_quota < 0 else str(resources.cpu_quota)
         files["cpu.max"] = f"{quota} {resources.cpu_period or _DEFAULT_CPU_PERIOD}"
@@ -184,7 +192,7 @@ class Cgroups:
             _write(f"{directory}/devices.allow", line)
         return True
 
-    def create(self, path: str, resources: LinuxResources) -> list[str]:
+    def create(self, path: str, resources: LinuxResources, *, is_container: bool = False) -> list[str]:
         """Create a cgroup with its limits, and return the directories that the container's first process must join."""
         directories = self.directories(path)
         unlimited = self._unlimited()
@@ -199,7 +207,7 @@ class Cgroups:
                 self._delegate(path)
             if cpuset_mount := cpusets.mounted(unlimited):
                 cpusets.create(cpuset_mount, f"{self.root}/{path}")
-            directories += self.update(path, resources)
+            directories += self.update(path, resources, is_container=is_container)
         except OSError as error:
             raise RuntimeServiceError(f"cgroup {path}: {error.strerror} ({error.filename})") from error
         return list(dict.fromkeys(directories))
@@ -240,7 +248,7 @@ class Cgroups:
             with suppress(FileNotFoundError):  # no memory controller
                 _write(f"{self.directories(path)[0]}/memory.oom.group", "1")
 
-    def update(self, path: str, resources: LinuxResources) -> list[str]:
+    def update(self, path: str, resources: LinuxResources, *, is_container: bool = False) -> list[str]:
         """Apply ``resources`` to the cgroup ``path``.
 
         Return the additional cgroup directories (cpuset, hugetlb) that the container's process must join for those
@@ -249,7 +257,7 @@ class Cgroups:
         missing = self.hierarchies.missing()
         if self.hierarchies.version == 2 and resources.cpuset_cpus:
             self._delegate(path, ("cpuset",))
-        for controller, name, value in settings(resources, self.hierarchies.version):
+        for controller, name, value in settings(resources, self.hierarchies.version, is_container=is_container):
             required = name.partition(".")[0]
             if required in missing:
                 if required not in self._warned:

@@ -125,7 +125,7 @@ class Containers:
         devices_limited = False
         if self._node.cgroups.available:
             path = f"{sandbox.cgroup}/{record.id}"
-            cgroups = self._node.cgroups.create(path, record.config.resources)
+            cgroups = self._node.cgroups.create(path, record.config.resources, is_container=True)
             self._node.cgroups.group_oom_kills(path)
             attempts = [
                 r.config for r in self.in_sandbox(sandbox.id) if r.config.metadata.name == record.config.metadata.name
@@ -341,7 +341,7 @@ class Containers:
         if self._node.cgroups.available and record.state is ContainerState.RUNNING:
             path = f"{self._sandboxes.get(record.sandbox_id).cgroup}/{record.id}"
             try:
-                self._node.cgroups.update(path, resources)
+                self._node.cgroups.update(path, resources, is_container=True)
             except OSError as error:
                 raise RuntimeServiceError(f"update {record.id[:12]}: {error.strerror}") from error
         resized = resources.cpu_shares not in (0, record.config.resources.cpu_shares)

@@ -26,7 +26,7 @@ import stat
 import sys
 from posixpath import dirname, join, normpath
 
-from . import handshake, identity, rootfs, singleuser, syscalls, users
+from . import apparmor, handshake, identity, rootfs, singleuser, syscalls, users
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,6 +56,8 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
     try:
         _enter_cgroups(spec["cgroups"])
         _set_oom_score(spec["oom_score_adj"], sync)
+        if spec["mode"] != "plain":
+            apparmor.leave_host_policy()
         _isolate_from_monitor(sync, stdio)
         flags = 0
         shm = -1
@@ -105,6 +107,8 @@ def process(spec: dict[str, Any], target: int, sync: _socket.socket, stdio: tupl
     try:
         _enter_cgroups(spec["cgroups"])
         _set_oom_score(spec["oom_score_adj"], sync)
+        if spec["mode"] != "plain":
+            apparmor.leave_host_policy()
         _isolate_from_monitor(sync, stdio)
         nested = singleuser.join_pod_of(target) if is_single_user(spec) else None
         if spec["mode"] != "plain":
