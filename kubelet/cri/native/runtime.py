@@ -52,6 +52,7 @@ class NativeRuntime:
         self._node = node
         self._pod_cidr = pod_cidr
         self._cni = cni
+        self._images = images
         self.image_directory = images.directory
         self._sandboxes = Sandboxes(node)
         self._containers = Containers(node, images, self._sandboxes)
@@ -108,7 +109,10 @@ class NativeRuntime:
 
     async def status(self) -> dict[str, tuple[bool, str]]:
         network = self._node.network.ready if self._node.network is not None else (True, "")
-        return {"RuntimeReady": (True, self._node.mode.note), "NetworkReady": network}
+        conditions = {"RuntimeReady": (True, self._node.mode.note), "NetworkReady": network}
+        if loss := self._images.loss():
+            conditions["ImagesIntact"] = (False, loss)
+        return conditions
 
     async def features(self) -> api.RuntimeFeatures:
         mode = self._node.mode.mode
