@@ -35,7 +35,7 @@ CASES = [
     for phase in phases.split(",")
     for fault in ("fail", "kill")
 ]
-SEED = os.environ.get("MK8S_OPERATION_FAULTS", "0")
+SEED = os.environ.get("MK8S_OPERATION_FAULTS", "41")
 #: Only a rotation can lock the webhook out, so the sample always has one.
 ROTATIONS = [case for case in CASES if case.id.startswith("rotate-ca")]
 SAMPLE = [random.Random(SEED).choice(cases) for cases in (ROTATIONS, CASES[len(ROTATIONS) :])]
