@@ -49,7 +49,7 @@ logger = logging.getLogger(__name__)
 
 _CLUSTER_STORE = ".images"
 _OWNERS = {
-    Owners.UNMAPPED: "image {} was unpacked with subordinate ids that you no longer have: " + REMEDY.format("it"),
+    Owners.UNMAPPED: "image {} was unpacked with other user ids than you have now: " + REMEDY.format("it"),
     Owners.UNKNOWN: "all files of image {} are root's, perhaps because it was unpacked without subordinate ids: "
     + REMEDY.format("it"),
 }

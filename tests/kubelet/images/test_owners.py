@@ -103,7 +103,7 @@ async def test_a_loaded_image_with_ids_that_are_gone_names_the_remedy(tmp_path, 
     os.chown(shown(store, "app:1", "program"), 65534, 65534)
     monkeypatch.setattr(_layers, "current_mapping", lambda: "range-1")
     monkeypatch.setattr("minik8s.kubelet.images._owners._is_unmapped", lambda *_: True)
-    with pytest.raises(RuntimeServiceError, match="ids that you no longer have: load"):
+    with pytest.raises(RuntimeServiceError, match="ids than you have now: load"):
         await store.prepare("app:1")
     await load(tmp_path)
     assert await store.prepare("app:1")
