@@ -130,7 +130,7 @@ async def _detach(connection: Connection, stack: contextlib.ExitStack) -> tuple[
 
 
 class SplicingRelay(TcpRelay):
-    """A faster :class:`TcpRelay` for Linux. It too passes a half-close on, and resets both connections if one breaks."""
+    """A faster :class:`TcpRelay` for Linux. It too passes half-closes and resets on."""
 
     @functools.cached_property
     def _poller(self) -> Poller:
