@@ -144,7 +144,7 @@ def of_cgroup(cgroup: Cgroup) -> Values:
     if version == 2 and (cpu_max := cgroup.text("cpu.max").split()):
         metrics["container_spec_cpu_period"] = int(cpu_max[1])
         weight = metrics.get("container_spec_cpu_shares", _DEFAULT_CPU_WEIGHT)
-        metrics["container_spec_cpu_shares"] = 2 + (weight - 1) * 262142 // 9999  # the inverse of runc's conversion
+        metrics["container_spec_cpu_shares"] = 2 + (weight - 1) * 262142 // 9999  # as in cAdvisor
     if not metrics.get("container_spec_cpu_quota"):  # as in cAdvisor, only a CPU limit brings these series
         metrics.pop("container_spec_cpu_quota", None)
         metrics = {name: value for name, value in metrics.items() if "_cfs_" not in name}
