@@ -1,4 +1,4 @@
-"""Each command that ``mk8s status`` advises ends the problem, if it is run as printed."""
+"""Each command that ``mk8s status`` or ``up`` advises ends the problem, if it is run as printed."""
 
 import re
 import shlex
@@ -16,16 +16,28 @@ def test_the_commands_of_status_mend_the_cluster(tmp_path):
 
     def follow_advice(problem):
         [line] = [line for line in cluster.status()["problems"] if problem in line]
-        cluster.mk8s(*shlex.split(re.search(r": mk8s (.*)", line)[1]))
+        run_as_printed(line)
+
+    def run_as_printed(line):
+        for command in re.search(r": (mk8s .*)", line)[1].split(" && "):
+            cluster.mk8s(*shlex.split(command, comments=True)[1:])
         eventually(cluster.healthy, f"the cluster is healthy after: {line}", interval=1)
 
     try:
-        cluster.up()
+        Running(cluster.parent, cluster.name, ("env", "PATH=/usr/bin:/bin")).up()  # iptables is in /usr/sbin
+        assert not cluster.spec.iptables
+        repeated = cluster.up()
+        run_as_printed((repeated.stdout + repeated.stderr).partition("started without iptables")[2])
+        assert cluster.spec.iptables
+
         cluster.mk8s("pause", "scheduler", "--name", cluster.name)
         follow_advice("is paused")
 
         cluster.mk8s("partition", "node-1", "--name", cluster.name)
         follow_advice("is partitioned")
+
+        cluster.kill_supervision()
+        follow_advice("supervisor")
 
         cluster.down()
         follow_advice("not running")

@@ -30,7 +30,7 @@ from minik8s.componentbase.net import resolvconf
 
 _USER_NAMESPACES = "user namespaces"
 LINGERING = "lingering"
-_RESTART = "mk8s down && mk8s up, if a cluster is running"
+_RESTART = "for each running cluster: mk8s down --name NAME --keep-boot && mk8s up --name NAME"
 _UNKNOWN = "none, because the cause is unknown"
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
@@ -130,9 +130,11 @@ def _node_network(host: Host) -> Finding | None:
         return None
     lost = host.spec.limitations + ("; two pods cannot listen on one port" if host.native else "")
     if not host.why_not:
-        return Finding("this cluster was created without node networks", lost, "mk8s down --purge && mk8s up")
+        return Finding("this cluster was created without node networks", lost, _recreation(host.spec.name))
     condition, _, _ = host.why_not.partition("; fix: ")
-    finding = Finding(condition, lost, then="mk8s down --purge && mk8s up, if the cluster exists")
+    finding = Finding(
+        condition, lost, then=f"if the cluster exists: {_recreation(host.spec.name if host.home else 'NAME')}"
+    )
     if has_root():  # neither nf_tables nor iptables works
         iptables = _unusable_iptables()
         return finding._replace(fix=iptables.fix, commands=iptables.commands)
@@ -143,13 +145,17 @@ def _node_network(host: Host) -> Finding | None:
     return finding._replace(fix=remedies.user_namespaces()[1], commands=_switch_commands())
 
 
+def _recreation(name: str) -> str:
+    return f"mk8s down --name {name} --purge && mk8s up --name {name}  # this deletes its data"
+
+
 def _iptables(host: Host) -> Finding | None:
     lost = host.spec.iptables_limitations
     if not lost:
         return None
     brief = "nftables replaces iptables, so NetworkPolicies are not enforced"
     if network.has_iptables():
-        return Finding("this cluster started without iptables", lost, "mk8s down && mk8s up", brief=brief)
+        return Finding("this cluster started without iptables", lost, network.restart_command(host.spec), brief=brief)
     finding = _unusable_iptables()
     return finding._replace(condition=f"{finding.condition}, so up uses nftables", lost=lost, brief=brief)
 
@@ -187,7 +193,7 @@ def _subordinate_ids(host: Host) -> Finding | None:
         fix = " && ".join(missing.values())
         return finding._replace(condition=", and ".join(missing), fix=fix, commands=commands, then=_RESTART)
     if rootless.is_inside():  # no ids can be mapped from here
-        fix = "mk8s doctor tries to map them; once it can: mk8s down && mk8s up"
+        fix = f"mk8s doctor tries to map them; once it can: {network.restart_command(host.spec)}"
         return finding._replace(condition="this cluster started without subordinate ids", fix=fix)
     if error := _trials.map_ids(*ranges):
         return finding._replace(condition=f"your subordinate ids cannot be mapped ({error})", fix=_mapping_fix())
