@@ -10,6 +10,7 @@ from functools import cache
 
 from minik8s.componentbase.host import programs, system
 from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux.privileges import has_root
 
 #: Uses each extension without which the host, the kubelet or the proxy can write no rules at all.
 _RULES = b"""*filter
@@ -42,7 +43,17 @@ def error(version: int = 4) -> str:
 @cache
 def _refusal(program: str) -> str:
     with ThreadPoolExecutor(1) as thread:  # the namespace ends with the thread
-        return thread.submit(_add_rules, program).result()
+        refusal = thread.submit(_add_rules, program).result()
+    return refusal or (_incompatibility(program.removesuffix("-restore")) if has_root() else "")
+
+
+def _incompatibility(program: str) -> str:
+    """Return the error if this namespace's own filter table has a rule of nft, which makes iptables refuse all of it."""
+    try:
+        result = programs.run([program, "--wait", "5", "--list-rules"])
+    except OSError as failure:
+        return f"{program}: {failure.strerror}"
+    return result.last_error if result.code and "incompatible" in result.errors else ""  # its exit code does not tell
 
 
 def _add_rules(program: str) -> str:
