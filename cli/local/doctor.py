@@ -132,6 +132,7 @@ def _check_clusters() -> bool:
                 print(f"note     cluster {name}: {overlap}")
             if not problems and provider.is_running():
                 has_broken_cluster |= not _clusterprobe.prove(provider)
+                problems = list(filter(None, [network.outbound_problem(provider.spec)]))
         except (ClusterError, OSError) as error:
             print(f"note     cluster {name} was not checked: {error}")
             continue

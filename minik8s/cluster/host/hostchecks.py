@@ -31,6 +31,7 @@ from minik8s.componentbase.net import resolvconf
 _USER_NAMESPACES = "user namespaces"
 LINGERING = "lingering"
 _RESTART = "for each running cluster: mk8s down --name NAME --keep-boot && mk8s up --name NAME"
+_MIN_INODES = 1000
 _UNKNOWN = "none, because the cause is unknown"
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
@@ -316,7 +317,7 @@ def _home(host: Host) -> Finding | None:
         condition = f"cannot write in {directory} ({error.strerror})"
         return Finding(condition, "no cluster can be stored", f"{elsewhere} in which you can write", fatal=True)
     if not refusal:
-        return None
+        return None if host.home else _little_room(directory)  # ``up`` finds out by writing
     lost = "pods cannot run programs from their volumes"
     containing = diskspace.containing(directory)
     if containing is None or not _has_flag(directory, os.ST_NOEXEC):
@@ -325,6 +326,17 @@ def _home(host: Host) -> Finding | None:
     remount = remedies.shown([Command(("mount", "-o", "remount,bind,exec", str(containing.mount_point)))])
     fix = f"{remount}\n       or, since that lasts until the next boot, {elsewhere} on another file system"
     return Finding(f"{containing.mount_point} is mounted noexec", lost, fix, then=_RESTART)
+
+
+def _little_room(directory: Path) -> Finding | None:
+    usage = os.statvfs(directory)
+    lost = "a new cluster may not start"
+    fix = "free some, or set MK8S_HOME to a directory on another disk"
+    if usage.f_files and usage.f_favail < _MIN_INODES:  # btrfs counts none
+        return Finding(f"the disk of {directory} has only {usage.f_favail} free inodes", lost, fix)
+    if diskspace.shortage(directory, 0):
+        return Finding(f"{directory} has little room ({diskspace.containing(directory)})", lost, fix)
+    return None
 
 
 def _firewall(host: Host) -> Finding | None:

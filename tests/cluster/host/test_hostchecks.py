@@ -71,7 +71,7 @@ def python_on(tmp_path):
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=120,
+            timeout=300,
             check=False,
         )
         assert "Traceback" not in done.stdout or "pytest" in arguments, done.stdout
@@ -122,6 +122,16 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
             "registries",
             "systemctl restart systemd-resolved",
         ),
+        pytest.param(
+            "nft 'table ip filter { chain INPUT { type filter hook input priority 0; ct state vmap { invalid: drop }; }; }'",
+            "iptables",
+            "is incompatible, use 'nft' tool.), so up uses nftables",
+            "NetworkPolicies",
+            "",
+            marks=pytest.mark.binary("nft"),
+        ),
+        ("mkdir home; mount -t tmpfs -o size=15m home home", "home", "has little room", "may not start", "free some"),
+        ("mkdir home; mount -t tmpfs -o nr_inodes=40 home home", "home", "free inodes", "may not start", "free some"),
         ("put /etc/resolv.conf 'nameserver 2001:db8::1'", "resolver", "IPv6 servers only", "registries", "IPv4"),
         pytest.param("nobody 4242", "subordinate ids", "be mapped (newuidmap: ", "users", "newgrp", marks=needs_uidmap),
         (
@@ -153,6 +163,30 @@ def test_doctor_names_the_condition_the_loss_and_the_fix(mk8s_on, script, check,
     assert lost in first
     assert fix in second.partition("fix: ")[2]
     assert code == 0
+
+
+#: Breaks the host under a running cluster, and runs the fix that ``doctor`` prints.
+UNDER_A_CLUSTER = r"""
+python=$1; mk8s() { "$python" -m minik8s.cli "$@"; }
+mk8s up --name shop
+for breakage in 'echo 0 >/proc/sys/net/ipv4/ip_forward' 'iptables -t nat -F'; do
+    eval "$breakage"
+    if mk8s doctor >before; then exit 1; fi
+    grep 'pods reach nothing outside' before
+    eval "$(sed -n 's/.*pods reach nothing outside; fix: //p' before)"
+done
+mk8s doctor
+mk8s down --name shop --purge
+"""
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_doctor_notices_that_the_host_has_stopped_forwarding_and_its_fix_mends_that(python_on):
+    code, said = python_on(UNDER_A_CLUSTER, "-c", "")
+    assert code == 0, said
+    assert "net.ipv4.ip_forward has been set to 0" in said
+    assert "firewall rules have been removed" in said
 
 
 #: Runs the first fix that ``doctor`` prints for a check, as printed. The test's shell is root's already.

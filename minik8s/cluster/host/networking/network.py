@@ -263,6 +263,27 @@ def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
         return firewall.blocked_message(spec, firewall.active() if tables is None else tables)
 
 
+def outbound_problem(spec: Spec) -> str:
+    """Say what the host has lost since ``up`` of what it needs to forward the cluster's traffic; empty if nothing."""
+    if not spec.bridged or spec.rootless or spec.uses_compose or not spec.node_names or not has_root():
+        return ""
+    if Path("/proc/sys/net/ipv4/ip_forward").read_text().strip() == "0":
+        cause = "net.ipv4.ip_forward has been set to 0"
+    elif not _has_masquerading(spec):
+        cause = "the cluster's firewall rules have been removed"
+    else:
+        return ""
+    return f"{cause}, so pods reach nothing outside; fix: mk8s up --name {spec.name}"
+
+
+def _has_masquerading(spec: Spec) -> bool:
+    if not spec.iptables:
+        with Nftables() as netlink:
+            return any(chain.table == spec.bridge for chain in netlink.chains())
+    chain = packetfilter.jumps(spec)["nat"]["POSTROUTING"]
+    return f"-A POSTROUTING -j {chain}\n" in run(["iptables", "-w", "5", "-t", "nat", "-S"])
+
+
 def _routing_remedy(spec: Spec) -> str:
     """Return the command that leaves a VPN's network, or else one that exempts the cluster from the VPN's rules."""
     routes = [(route, link) for route, link in foreign_routes("") if not is_cluster_link(link)]

@@ -256,12 +256,13 @@ async def _outside_names(session: Session) -> str:
 
     async def agrees(server: Server) -> None:
         for name, expected in known.items():
-            found = await _addresses(session, server, f"{name}.")
-            if not _outside.agree(expected, found):
-                raise Pending(
-                    f"a pod on {server.node_name} gets {_listed(found)} for {name}, "
-                    f"and this machine gets {_listed(expected)}"
-                )
+            found = await _addresses(session, server, name)  # through the search domains, as an application does
+            if _outside.agree(expected, found):
+                continue
+            seen = f"a pod on {server.node_name} gets {_listed(found)} for {name}, and this machine {_listed(expected)}"
+            if found and _outside.agree(expected, await _addresses(session, server, f"{name}.")):
+                raise Failed(f"{seen}; with a final dot it is right, so a search domain of this machine has a wildcard")
+            raise Pending(seen)
 
     await _on_each(session, agrees)
     return f"pods resolve {', '.join(known)}, as this machine does"

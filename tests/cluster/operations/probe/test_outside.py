@@ -1,8 +1,12 @@
 """The probe looks up only names that the user's objects have, and compares the answers."""
 
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
 import pytest
 
-from minik8s.cluster.operations.probe import _outside
+from minik8s.cluster.operations.probe import _outside, _steps
+from minik8s.cluster.operations.probe._results import Failed
 
 
 def running(image, image_id=""):
@@ -42,3 +46,16 @@ def test_names_that_dns_outside_does_not_answer_are_left_out(tmp_path, monkeypat
 )
 def test_answers_agree_if_they_overlap_or_are_all_public(on_machine, in_pod, agrees):
     assert _outside.agree(on_machine, in_pod) == agrees
+
+
+async def test_a_search_domain_with_a_wildcard_is_named(monkeypatch):
+    listing = AsyncMock(return_value={"items": []})
+    servers = [SimpleNamespace(node_name="node-1")]
+    session = SimpleNamespace(outside_names=True, servers=servers, retry=lambda attempt: attempt())
+    session.api = lambda resource: SimpleNamespace(list=listing)
+    in_pod = {"db.example": {"10.0.0.99"}, "db.example.": {"10.0.0.1"}}
+    monkeypatch.setattr(_outside, "names", lambda pods, services: ["db.example"])
+    monkeypatch.setattr(_outside, "resolve", lambda name: {"10.0.0.1"})
+    monkeypatch.setattr(_steps, "_addresses", AsyncMock(side_effect=lambda session, server, name: in_pod[name]))
+    with pytest.raises(Failed, match=r"gets 10\.0\.0\.99 for db\.example.*has a wildcard"):
+        await _steps._outside_names(session)
