@@ -48,7 +48,7 @@ def _refusal(program: str) -> str:
 
 
 def _incompatibility(program: str) -> str:
-    """Return the error if this namespace's own filter table has a rule of nft, which makes iptables refuse all of it."""
+    """Return the error if a native rule of nft makes iptables refuse the whole filter table of this namespace."""
     try:
         result = programs.run([program, "--wait", "5", "--list-rules"])
     except OSError as failure:
