@@ -234,7 +234,7 @@ def forget(home: Home) -> None:
 def release_added(home: Home) -> list[str]:
     """Before a purge, return the names of the cluster's kubeconfigs to which somebody added a cluster or a user.
 
-    Our own entries are removed from them. A file that cannot be parsed counts if it may hold credentials.
+    Our own entries are removed from them. A file that cannot be parsed counts if it may hold others.
     """
     ours = {f"mk8s-{home.name}", _own_cluster(home).get("name", "")} - {""}
     added = []
@@ -248,12 +248,20 @@ def release_added(home: Home) -> list[str]:
             with userfile.locked(file):
                 _write_yaml(file, _others(file, ours))
         except ClusterError:
-            if b"user" not in file.read_bytes():
+            if not _may_hold_others(file.read_text(errors="replace"), ours):
                 continue
         except OSError as error:
             log.warning("the cluster's entries stay in %s: %s", file, error)
         added.append(name)
     return added
+
+
+def _may_hold_others(damaged: str, ours: set[str]) -> bool:
+    """Return whether a damaged kubeconfig has a name, or a kind of credential, that we do not write."""
+    own_names = [*ours, *(f"admin@{name}" for name in ours)]
+    names = re.findall(r"\bname\W+([\w@.-]+)", damaged)
+    has_other_name = any(not any(own.startswith(name) for own in own_names) for name in names)  # it may be cut off
+    return has_other_name or re.search(r"\b(token|tokenFile|password|exec|auth-provider)\"?:", damaged) is not None
 
 
 def _others(path: Path, ours: set[str]) -> dict[str, Any]:

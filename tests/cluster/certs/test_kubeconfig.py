@@ -208,7 +208,15 @@ def test_purge_keeps_what_was_added_to_the_clusters_kubeconfig_and_so_does_the_n
         assert yaml.safe_load(home.kubeconfig.read_text()) == expected
 
 
-@pytest.mark.parametrize(("text", "left"), [("users: [{token: t", ["kubeconfig.damaged"]), ("\0", [])])
+@pytest.mark.parametrize(
+    ("text", "left"),
+    [
+        ("users: [{token: t", ["kubeconfig.damaged"]),
+        ("users: [{name: work, user: {client-key-data: a", ["kubeconfig.damaged"]),
+        ('{"clusters": [{"name": "mk8s-demo"}], "users": [{"name": "admin@mk', []),
+        ("\0", []),
+    ],
+)
 def test_purge_keeps_a_damaged_kubeconfig_that_may_hold_credentials(pki, home, monkeypatch, text, left):
     monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
     inventory.record_location(home)
