@@ -35,6 +35,11 @@ KEEPER = """
 """
 #: The pause grows, since each attempt takes CPU from what it waits for.
 RETRY = 'retry() { for pause in $(seq 30); do "$@" >out 2>&1 && cat out && return; sleep $pause; done; "$@"; }'
+#: Keeps other tests from taking the subnet that a purge frees. A cluster in kubeadm's layout cannot move to another.
+HOLD_SUBNET = (
+    "mkdir held; touch held/cluster.json; for link in /run/mk8s-subnets/*; do"
+    ' [ ! "$link" -ef home/default ] || ln -sfn "$PWD/held" "$link"; done'
+)
 #: Command -> a script that leaves a healthy cluster, and a pattern for its output.
 COMMANDS = {
     "status": ("./mk8s status", r"\netcd-0 +\d+ +\S+ +ok .*\nscheduler +\d+ +\S+ +ok .*\nnode-1 +Ready"),
@@ -67,8 +72,9 @@ COMMANDS = {
         r"CERTIFICATE_VERIFY_FAILED.*\npod/keeper\n$",
     ),
     "backup, down": (
-        "retry ./mk8s exec keeper -- sh -c 'echo kept >/data/file'; ./mk8s backup save saved.tgz; ./mk8s down --purge;"
-        "./mk8s backup restore saved.tgz --name other; ./mk8s up --name other; retry ./mk8s exec keeper -- cat /data/file",
+        "retry ./mk8s exec keeper -- sh -c 'echo kept >/data/file'; ./mk8s backup save saved.tgz;"
+        f"{HOLD_SUBNET}; ./mk8s down --purge; ./mk8s backup restore saved.tgz --name other; ./mk8s up --name other;"
+        "rm -r held; retry ./mk8s exec keeper -- cat /data/file",
         r"is gone.*is restored.*\nkept\n$",
     ),
 }
