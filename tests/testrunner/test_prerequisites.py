@@ -9,10 +9,10 @@ import pytest
 
 from minik8s.testrunner import prerequisites
 
-#: These come with the package of a listed program, or with util-linux, which every Debian has.
+#: These come with the package of a listed program, or with util-linux and tar, which every Debian has.
 INCLUDED = {
     "apt-get", "ctr", "ip6tables", "ip6tables-restore", "iptables-restore", "iptables-save",
-    "fallocate", "nsenter", "setpriv", "unshare",
+    "fallocate", "nsenter", "setpriv", "tar", "unshare",
 }  # fmt: skip
 
 

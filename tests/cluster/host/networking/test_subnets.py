@@ -28,6 +28,7 @@ def route(cidr, index, gateway=None):
 def netlink(monkeypatch):
     netlink = Mock(links=lambda: LINKS, link={link.name: link for link in LINKS}.get)
     monkeypatch.setattr(network, "configuring", lambda: contextlib.nullcontext(netlink))
+    monkeypatch.setattr(network, "RoutePolicy", lambda: contextlib.nullcontext(netlink))
     return netlink
 
 
