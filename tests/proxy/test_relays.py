@@ -15,7 +15,7 @@ import uvloop
 from minik8s.proxy import relay
 from minik8s.proxy.published._splice import SplicingRelay
 
-splices = pytest.mark.skipif(not hasattr(os, "splice"), reason="only Linux has splice")
+splices = pytest.mark.linux
 DATA = os.urandom(12 << 20)
 
 
