@@ -1,0 +1,132 @@
+"""What a spec describes: this machine's :data:`Role`, the :data:`Store` and the :data:`Layout`.
+
+``spec.role``, ``spec.store`` and ``spec.layout`` read them from the settings at each access. Match on one to choose
+phases, a plan or a provider, and pass the variant or its data on. To change a cluster, change its settings.
+
+These are plain classes because every command imports them, and a dataclass is compiled at import.
+"""
+
+from typing import Any
+
+from minik8s.cluster.state.settings import JoinedSettings, Settings, WireGuardSettings
+
+_LOOPBACK = "127.0.0.1"
+
+
+class Creator:
+    """This machine ran ``mk8s up``. Its nodes and the gateway are behind the cluster's bridge."""
+
+    #: Only a machine that joined has these.
+    wireguard: WireGuardSettings | None = None
+    joined_through = ""
+
+    def __init__(self, settings: Settings) -> None:
+        #: Where other control planes reach this machine's store members; empty until one is invited.
+        self.store_address = settings.get("store", "")
+        #: The host in those members' peer URLs.
+        self.peer_host = self.store_address or _LOOPBACK
+
+
+class Standalone(Creator):
+    """No other machine may join."""
+
+
+class Origin(Creator):
+    """Other machines may join, so the host agent runs."""
+
+
+class Joined:
+    """This machine ran ``mk8s join``. It is itself a node, and has no bridge."""
+
+    def __init__(self, settings: JoinedSettings) -> None:
+        self.settings = settings
+
+    @property
+    def store_address(self) -> str:
+        return self.settings["address"]
+
+    @property
+    def peer_host(self) -> str:
+        return self.store_address
+
+    @property
+    def wireguard(self) -> WireGuardSettings | None:
+        return self.settings.get("wireguard")
+
+    @property
+    def joined_through(self) -> str:
+        """The client URL of the store member that added this machine's; empty if there is none."""
+        return self.settings.get("store", "")
+
+
+class Worker(Joined):
+    """It runs a kubelet and a proxy, and has no keys but theirs."""
+
+
+class JoinedControlPlane(Joined):
+    """It also runs a control plane, with the same authority as the origin's."""
+
+    @property
+    def is_promoted(self) -> bool:
+        """Whether it has no learner in the store."""
+        return "votes" in self.settings
+
+
+Role = Standalone | Origin | Worker | JoinedControlPlane
+
+
+class OwnStore:
+    """The cluster runs its store."""
+
+    def __init__(self, members: list[str]) -> None:
+        #: The members in this machine's plan. There are none on a worker, or if the member is a static pod.
+        self.members = members
+        self.flags: dict[str, Any] = {}
+        self.external_urls: list[str] = []
+
+
+class ExternalStore:
+    """The user runs an etcd."""
+
+    def __init__(self, flags: dict[str, Any]) -> None:
+        self.members: list[str] = []
+        #: The API server's flags for it, as in ``etcd_servers``.
+        self.flags = flags
+
+    @property
+    def external_urls(self) -> list[str]:
+        return str(self.flags["etcd_servers"]).split(",")
+
+
+Store = OwnStore | ExternalStore
+
+
+class Processes:
+    """Every component is a process of the supervisor."""
+
+
+class Kubeadm:
+    """Nodes have their own files. The supervisor runs the kubelets, and they run the rest in pods."""
+
+
+class Compose:
+    """Every component is a service of ``docker-compose.yml``."""
+
+    def __init__(self, variables: dict[str, str]) -> None:
+        self.variables = variables
+
+
+Layout = Processes | Kubeadm | Compose
+
+
+def role_of(settings: Settings) -> Role:
+    if "joined" in settings:
+        joined = settings["joined"]
+        return JoinedControlPlane(joined) if "members" in joined else Worker(joined)
+    return Origin(settings) if "machines" in settings else Standalone(settings)
+
+
+def layout_of(settings: Settings) -> Layout:
+    if "compose" in settings:
+        return Compose(settings["compose"])
+    return Kubeadm() if "layout" in settings else Processes()
