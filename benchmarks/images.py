@@ -32,7 +32,7 @@ import httpx
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import _busy_seconds
 from minik8s.componentbase import wait
-from minik8s.kubelet.images.registry import ARCHITECTURES
+from minik8s.kubelet.images.host import ARCHITECTURES
 
 _REGISTRY = "localhost:5000"
 _IMAGE = f"{_REGISTRY}/benchmark:1"

@@ -7,6 +7,6 @@ worker reads the runtime's state from the PLEG (:mod:`kubelet.pleg`), computes t
 :mod:`kubelet.volumes` support it. :mod:`kubelet.node` maintains the Node and its Lease, :mod:`kubelet.server` serves
 logs, exec, attach, port-forward and stats, and :mod:`kubelet.component` builds all of these.
 
-Runtimes implement :mod:`kubelet.cri.api`; the pod network is :mod:`kubelet.network`. All in-memory state can be
+Runtimes implement :mod:`kubelet.criapi`; the pod network is :mod:`kubelet.network`. All in-memory state can be
 rebuilt: containers outlive the kubelet and are identified by their labels.
 """

@@ -28,7 +28,7 @@ from minik8s.kubelet._containerized import desktop, rootdir
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
-from minik8s.kubelet.cri.api import ImageService, LogLimits, ReportsFeatures, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ImageService, LogLimits, ReportsFeatures, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.eviction.manager import EvictionManager

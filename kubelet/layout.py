@@ -4,7 +4,7 @@ from pathlib import Path
 
 from minik8s.apimachinery import v1
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid, restart_count
-from minik8s.kubelet.cri.api import Container
+from minik8s.kubelet.criapi import Container
 
 #: The kubelet's root directory as drivers and agents name it in hostPath volumes, wherever it really is.
 PUBLIC_ROOT = "/var/lib/kubelet"

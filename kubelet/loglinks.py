@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name
-from minik8s.kubelet.cri.api import Container, ContainerState
+from minik8s.kubelet.criapi import Container, ContainerState
 from minik8s.kubelet.layout import PUBLIC_LOGS, Layout
 
 log = logging.getLogger(__name__)

@@ -4,7 +4,7 @@ import os
 import sys
 
 from minik8s.kubelet._upstream import launch
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 
 def main(command: list[str]) -> int:

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from minik8s.componentbase import wait
 from minik8s.kubelet import cnifiles
-from minik8s.kubelet.cri.api import LinuxResources, RuntimeServiceError
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.criapi import LinuxResources, RuntimeServiceError
 from minik8s.kubelet.network.cni import plugin
 
 _LISTENER_SECONDS = 120.0

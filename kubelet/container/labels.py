@@ -5,7 +5,7 @@ import zlib
 import orjson
 
 from minik8s.apimachinery import v1
-from minik8s.kubelet.cri.api import Container, PodSandbox
+from minik8s.kubelet.criapi import Container, PodSandbox
 
 POD_NAME = "io.kubernetes.pod.name"
 POD_NAMESPACE = "io.kubernetes.pod.namespace"

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from minik8s.kubelet.container.labels import container_name
-from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, PodSandboxStatus, SandboxState
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, PodSandboxStatus, SandboxState
 
 
 @dataclass(slots=True)

@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery import podresources, quantity, v1
 from minik8s.kubelet.container import spec
-from minik8s.kubelet.cri.api import LinuxResources
+from minik8s.kubelet.criapi import LinuxResources
 
 PERIOD = 100_000  # microseconds: CFS' and upstream's default
 _MIN_SHARES = 2

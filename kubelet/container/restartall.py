@@ -7,7 +7,7 @@ nothing has run. The containers that caused the restart are removed last, so a r
 from minik8s.apimachinery import restarts, v1
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState, ContainerStatus
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus
 
 CONDITION = "AllContainersRestarting"
 #: The reason in the states of a container that was removed for the restart.

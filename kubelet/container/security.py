@@ -9,7 +9,7 @@ from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.container.spec import full_name
-from minik8s.kubelet.cri.api import MASKED_PATHS, READONLY_PATHS, Image, SecurityContext
+from minik8s.kubelet.criapi import MASKED_PATHS, READONLY_PATHS, Image, SecurityContext
 
 
 def effective(pod: v1.Pod, container: v1.Container) -> Object:

@@ -11,7 +11,7 @@ from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.cpus import assignment, checkpoint, cpuset
 from minik8s.kubelet.cpus.cpuset import CpuSet
-from minik8s.kubelet.cri.api import LinuxResources, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import LinuxResources, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.pleg.cache import PLEG
 
 log = logging.getLogger(__name__)

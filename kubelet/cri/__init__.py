@@ -1,14 +1,15 @@
 """The container runtimes behind the kubelet's Container Runtime Interface (CRI).
 
 The calls and messages are those of the CRI v1 gRPC API (``runtime.v1.RuntimeService`` and ``ImageService``), as
-plain dataclasses; read :mod:`kubelet.cri.api` first. The implementations are :mod:`kubelet.cri.native` (Linux
-namespaces, no engine), :mod:`kubelet.cri.docker` (a Docker engine) and :mod:`kubelet.cri.remote` (containerd or any
-other CRI server). :func:`connect` picks one by its endpoint.
+plain dataclasses; read :mod:`kubelet.criapi` first. :func:`connect` picks an implementation by its endpoint.
+
+:mod:`.native` and :mod:`.shim` are the native runtime, with its image store: upstream leaves that work to containerd
+and runc. :mod:`.docker` and :mod:`.remote` only translate, for a Docker engine and for any CRI server.
 """
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from minik8s.kubelet.cri.api import ImageService, LogLimits, RuntimeService
+    from minik8s.kubelet.criapi import ImageService, LogLimits, RuntimeService
     from minik8s.kubelet.network.interface import Plugins
 
 

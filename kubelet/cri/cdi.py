@@ -14,7 +14,7 @@ from typing import Any
 from minik8s.componentbase.formats import reader
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet._containerized import on_host
-from minik8s.kubelet.cri.api import ContainerConfig, Device, Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerConfig, Device, Mount, RuntimeServiceError
 
 log = logging.getLogger(__name__)
 

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 
-from minik8s.kubelet.cri.api import ContainerEvent
+from minik8s.kubelet.criapi import ContainerEvent
 
 
 class _Subscription:

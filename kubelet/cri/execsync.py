@@ -3,7 +3,7 @@
 import asyncio
 from typing import Protocol
 
-from minik8s.kubelet.cri.api import ExecSession
+from minik8s.kubelet.criapi import ExecSession
 
 MAX_OUTPUT = 16 << 20  # bytes of each stream, as containerd; what follows is read and thrown away
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from minik8s.kubelet import _containerized
 from minik8s.kubelet.cri import shim
-from minik8s.kubelet.cri.api import Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import Mount, RuntimeServiceError
 
 _BOOT = "import sys; sys.path.append(sys.argv[1]); from shim import pin; pin.run(carry={carry})"
 

@@ -5,9 +5,8 @@ from typing import Any
 
 import orjson
 
-from minik8s.kubelet import _nodeview
-from minik8s.kubelet.cri import api
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet import _nodeview, criapi
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 _PROFILE_SIZE = 1 << 20  # Docker's default profile has 15 kB
 
@@ -20,7 +19,7 @@ def of_host(path: str) -> str:
         return ""
 
 
-def resolv_conf(dns: api.DNSConfig) -> str:
+def resolv_conf(dns: criapi.DNSConfig) -> str:
     """Render a pod's ``resolv.conf``; with an empty DNS config, return the host's."""
     if not (dns.servers or dns.searches or dns.options):
         return of_host("/etc/resolv.conf")

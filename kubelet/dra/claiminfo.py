@@ -11,7 +11,7 @@ from weakref import WeakValueDictionary
 from minik8s.apimachinery import meta, resourceclaims, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.dra import checkpoint
 from minik8s.kubelet.dra.checkpoint import ClaimInfo, Device
 from minik8s.kubelet.dra.drivers import DeviceDrivers

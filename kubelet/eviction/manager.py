@@ -16,7 +16,7 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
-from minik8s.kubelet.cri.api import RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.eviction import _layers, limits, preemption, ranking
 from minik8s.kubelet.images import gc
 from minik8s.kubelet.images.gc import ImageGCManager

@@ -1,7 +1,7 @@
 """The prober of hollow nodes with ``--probe-delays=false``."""
 
 from minik8s.apimachinery import v1
-from minik8s.kubelet.cri.api import ContainerStatus
+from minik8s.kubelet.criapi import ContainerStatus
 from minik8s.kubelet.hollow.fakes import FakeProber
 from minik8s.kubelet.probes.manager import ProbeKey
 

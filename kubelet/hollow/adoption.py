@@ -6,7 +6,8 @@ A real runtime outlives its kubelet. The hollow one stores nothing, but the API 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.container import labels, spec
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.cri.hollow.runtime import HollowRuntime, new_id
+from minik8s.kubelet.criapi import (
     ContainerMetadata,
     ContainerState,
     ContainerStatus,
@@ -14,7 +15,6 @@ from minik8s.kubelet.cri.api import (
     PodSandboxStatus,
     SandboxState,
 )
-from minik8s.kubelet.cri.hollow.runtime import HollowRuntime, new_id
 
 
 def adopt(runtime: HollowRuntime, pod: v1.Pod) -> None:

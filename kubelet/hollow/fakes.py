@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.kubelet.cri.api import Device, Mount
+from minik8s.kubelet.criapi import Device, Mount
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
 from minik8s.kubelet.probes.handlers import ProbeResult
 from minik8s.kubelet.probes.manager import ProbeManager, ProbeWorker

@@ -15,8 +15,7 @@ from typing import IO
 
 import orjson
 
-from minik8s.kubelet.images.host import PROGRAMS
-from minik8s.kubelet.images.registry import ARCHITECTURES
+from minik8s.kubelet.images.host import ARCHITECTURES, PROGRAMS
 
 _BLOCK = tarfile.BLOCKSIZE
 

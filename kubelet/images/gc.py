@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet.cri.api import Image, ImageService, RuntimeService
+from minik8s.kubelet.criapi import Image, ImageService, RuntimeService
 from minik8s.kubelet.thresholds import Observations
 
 log = logging.getLogger(__name__)

@@ -19,10 +19,9 @@ from typing import IO, Any
 
 import orjson
 
-from minik8s.kubelet.cri.api import ImageNotFound, Mount
+from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
 from minik8s.kubelet.images.reference import parse
-from minik8s.kubelet.images.registry import ARCHITECTURES
 
 PREFIX = "mk8s.local/"
 NAME = f"{PREFIX}host:latest"
@@ -60,7 +59,7 @@ def not_in_a_registry(name: str) -> ImageNotFound:
 def write(target: IO[bytes]) -> None:
     """Write ``mk8s.local/host`` as a Docker archive. The image id changes only when the machine's files do."""
     machine = os.uname().machine
-    config = {"architecture": ARCHITECTURES.get(machine, machine), "os": "linux", "config": {"Cmd": ["/bin/sh"]}}
+    config = {"architecture": host.ARCHITECTURES.get(machine, machine), "os": "linux", "config": {"Cmd": ["/bin/sh"]}}
     _write_archive(target, [NAME], config, [_host_layer()])
 
 

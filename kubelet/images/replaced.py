@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Protocol
 
-from minik8s.kubelet.cri.api import ImageNotFound, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
 log = logging.getLogger(__name__)

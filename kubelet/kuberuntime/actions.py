@@ -14,7 +14,7 @@ from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import restartall, spec
 from minik8s.kubelet.container.labels import HASH, container_hash, container_name
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState, ContainerStatus
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 
 UNKNOWN_STATE = "is in unknown state, try killing it before restart"

@@ -6,7 +6,7 @@ from typing import Protocol
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubelet.container.environment import environment
-from minik8s.kubelet.cri.api import ContainerConfig, Device, Image, Mount
+from minik8s.kubelet.criapi import ContainerConfig, Device, Image, Mount
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime import containerconfig
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings

@@ -13,7 +13,7 @@ from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.container.resources import limits, linux_resources, pod_level_limits, pod_requests, quota, shares
 from minik8s.kubelet.container.security import check_non_root, security_context
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
     Device,

@@ -5,7 +5,7 @@ import asyncio
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import MINOR
 from minik8s.componentbase.net.httpstream import HttpError
-from minik8s.kubelet.cri.api import RuntimeService
+from minik8s.kubelet.criapi import RuntimeService
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes import handlers, http
 from minik8s.kubelet.probes.handlers import HandlerError

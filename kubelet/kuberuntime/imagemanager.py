@@ -18,7 +18,7 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import failures
 from minik8s.kubelet.container.failures import ContainerFailure
-from minik8s.kubelet.cri.api import Image, ImageService, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
 from minik8s.kubelet.images import keyring, progress, reference
 from minik8s.kubelet.images.reference import Reference
 from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff

@@ -11,7 +11,7 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import dns, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure, Failure
 from minik8s.kubelet.cri import podfiles
-from minik8s.kubelet.cri.api import ContainerStatus, PodSandboxConfig, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerStatus, PodSandboxConfig, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime import containerconfig, limitations
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions

@@ -5,7 +5,7 @@ There is one runtime, so a pod that asks for another, such as a stronger sandbox
 
 from minik8s.apimachinery import v1
 from minik8s.kubeclient import ApiError, Client, TransportError
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 #: The handler names that select the default runtime.
 HANDLERS = ("", "runc")

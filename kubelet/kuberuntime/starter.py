@@ -9,7 +9,7 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubelet import loglinks
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     ContainerState,
     ContainerStatus,
     PodSandboxConfig,

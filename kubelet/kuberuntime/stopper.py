@@ -13,7 +13,7 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubelet import loglinks
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime.actions import ContainerToKill
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner, HookFailed

@@ -12,7 +12,7 @@ from minik8s.apimachinery.addresses import address as parsed
 from minik8s.componentbase.host import statefile
 from minik8s.componentbase.linux.conntrack import Conntrack
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
-from minik8s.kubelet.cri.api import PortMapping
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network import iptables, sysctl
 
 logger = logging.getLogger(__name__)

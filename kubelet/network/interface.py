@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from minik8s.kubelet.cri.api import PodSandboxConfig
+from minik8s.kubelet.criapi import PodSandboxConfig
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6
 from typing import ClassVar
 
 from minik8s.componentbase.linux.rtnetlink import Address, Link, Route, Rtnetlink
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network import iptables, sysctl
 
 _DEFAULT_ROUTE = IPv6Network("::/0")

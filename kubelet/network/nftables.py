@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery.addresses import address
 from minik8s.componentbase.linux import nftables as nft
-from minik8s.kubelet.cri.api import PortMapping
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network.iptables import IptablesError
 
 _LOOPBACK = "127.0.0.0/8"

@@ -17,7 +17,7 @@ from pathlib import Path
 from minik8s.apimachinery.addresses import by_family
 from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.kubelet.cri.api import PodSandboxConfig, PortMapping, RuntimeServiceError
+from minik8s.kubelet.criapi import PodSandboxConfig, PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import hostports, sysctl
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam
 from minik8s.kubelet.network.ipv6 import IPv6Addresses

@@ -15,7 +15,7 @@ from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.retrylog import RetryLog, describe
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
-from minik8s.kubelet.cri.api import Image, ImageService, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, ImageService, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.node import status
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.node.state import NodeState

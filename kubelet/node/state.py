@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import cast
 
 from minik8s.apimachinery import v1
-from minik8s.kubelet.cri.api import RuntimeFeatures
+from minik8s.kubelet.criapi import RuntimeFeatures
 
 
 @dataclass

@@ -11,7 +11,7 @@ from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.release import BUILD
 from minik8s.apimachinery.resourcequota import is_extended
 from minik8s.kubelet import hugepages
-from minik8s.kubelet.cri.api import RuntimeFeatures
+from minik8s.kubelet.criapi import RuntimeFeatures
 from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
 from minik8s.kubelet.node.machine import MachineInfo
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     ContainerState,
     ContainerStatus,
     NotFound,

@@ -4,7 +4,7 @@ import logging
 from pathlib import Path
 
 from minik8s.kubelet.container.labels import TERMINATION_MESSAGE_POLICY, container_name, pod_uid, restart_count
-from minik8s.kubelet.cri.api import ContainerStatus
+from minik8s.kubelet.criapi import ContainerStatus
 from minik8s.kubelet.layout import Layout
 
 log = logging.getLogger(__name__)

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from minik8s.componentbase.backoff import Backoff
 from minik8s.kubelet import loglinks
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
 from minik8s.kubelet.layout import Layout

@@ -6,7 +6,7 @@ from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.resize.resizer import Resizer
 from minik8s.kubelet.status import conditions, podstatus

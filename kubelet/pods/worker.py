@@ -28,7 +28,7 @@ from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure
 from minik8s.kubelet.metrics import operations

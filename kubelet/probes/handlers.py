@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.release import MINOR
 from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet.cri.api import RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.probes import http
 
 _USER_AGENT = f"kube-probe/1.{MINOR}"

@@ -22,7 +22,7 @@ from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.expansion import SizeBudget, expand
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService
 from minik8s.kubelet.probes import handlers
 from minik8s.kubelet.probes.handlers import HandlerError, ProbeResult
 from minik8s.kubelet.probes.metrics import ProbeMetrics

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from minik8s.apimachinery import v1
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.resources import linux_resources, qos_class
-from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg.cache import PLEG

@@ -97,4 +97,4 @@ class ArchiveLoader:
             if not is_native:
                 raise RequestError(400, "this node's runtime needs an image on mk8s.local/host to be built there")
             arguments.append("--on-host")
-        return [sys.executable, "-P", "-m", "minik8s.kubelet.images", *arguments, "/dev/stdin"]
+        return [sys.executable, "-P", "-m", "minik8s.kubelet.cri.imagecommand", *arguments, "/dev/stdin"]

@@ -7,7 +7,7 @@ from typing import Protocol
 from minik8s.apimachinery import v1
 from minik8s.kubeclient import Client
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerStats, ContainerStatus, ExecSession
+from minik8s.kubelet.criapi import ContainerStats, ContainerStatus, ExecSession
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.options import Options
@@ -16,7 +16,7 @@ from minik8s.kubelet.volumes.manager import VolumeManager
 
 
 class Runtime(Protocol):
-    """The runtime calls that the server uses: exec, attach, port-forward and stats (see ``cri/api.py``)."""
+    """The runtime calls that the server uses: exec, attach, port-forward and stats (see ``criapi.py``)."""
 
     async def exec_sync(self, container_id: str, command: list[str], timeout: float) -> tuple[bytes, bytes, int]: ...
     async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> ExecSession: ...

@@ -4,7 +4,7 @@ from starlette.requests import Request
 
 from minik8s.apimachinery import v1
 from minik8s.kubelet.container import spec
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.server.host import Host
 
 

@@ -24,7 +24,7 @@ from minik8s.componentbase.net.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container.spec import container_statuses
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams
 from minik8s.kubelet.server._images import ArchiveLoader
 from minik8s.kubelet.server.auth import AuthFilter, Denied

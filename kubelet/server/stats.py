@@ -17,7 +17,7 @@ from starlette.responses import PlainTextResponse, Response
 
 from minik8s.apimachinery.volumes import claims_of
 from minik8s.componentbase.ratesampler import RateSampler
-from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import sample

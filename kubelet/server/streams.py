@@ -14,7 +14,7 @@ from starlette.responses import Response
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.httprequest import encode_response_head
 from minik8s.componentbase.net.websocket import WebSocket, handshake
-from minik8s.kubelet.cri.api import ExecSession, RuntimeServiceError
+from minik8s.kubelet.criapi import ExecSession, RuntimeServiceError
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.lookup import RequestError, find, running_container
 from minik8s.kubelet.spdy.connection import SpdyConnection

@@ -22,7 +22,7 @@ from minik8s.componentbase import wait
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _unixsocket
 from minik8s.kubelet.container import labels, spec
-from minik8s.kubelet.cri.api import ContainerStatus, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerStatus, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers

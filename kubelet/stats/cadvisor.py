@@ -12,7 +12,7 @@ from pathlib import Path
 
 from minik8s.componentbase.linux import cgroups
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
-from minik8s.kubelet.cri.api import ContainerStats, ContainerStatus, ProcessLookup, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerStats, ContainerStatus, ProcessLookup, RuntimeServiceError
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.stats import filesystems, kernel
 from minik8s.kubelet.stats.kernel import Values

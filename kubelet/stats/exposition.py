@@ -11,7 +11,7 @@ from prometheus_client import generate_latest
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase.histogram import Histogram
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
-from minik8s.kubelet.cri.api import ContainerStatus
+from minik8s.kubelet.criapi import ContainerStatus
 from minik8s.kubelet.metrics import Operations
 from minik8s.kubelet.probes.metrics import BUCKETS, ProbeCounts
 from minik8s.kubelet.stats.cadvisor import collect

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from minik8s.kubelet.cri.api import ContainerStats
+from minik8s.kubelet.criapi import ContainerStats
 from minik8s.kubelet.node import machine
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, format_time
 from minik8s.kubelet.container.labels import container_name
-from minik8s.kubelet.cri.api import ContainerStats, ContainerStatus
+from minik8s.kubelet.criapi import ContainerStats, ContainerStatus
 from minik8s.kubelet.stats.sample import Sample
 from minik8s.kubelet.thresholds import Observations
 

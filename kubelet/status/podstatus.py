@@ -14,8 +14,8 @@ from minik8s.kubelet.container.failures import CRASH_LOOP, Failure
 from minik8s.kubelet.container.labels import restart_count
 from minik8s.kubelet.container.mounts import mount_statuses
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState, ContainerUser
-from minik8s.kubelet.cri.api import ContainerStatus as RuntimeContainer
+from minik8s.kubelet.criapi import ContainerState, ContainerUser
+from minik8s.kubelet.criapi import ContainerStatus as RuntimeContainer
 from minik8s.kubelet.kuberuntime.actions import should_restart
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.kubelet.status import conditions

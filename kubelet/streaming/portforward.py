@@ -11,7 +11,7 @@ from typing import Any
 from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.httpstream import until_one_ends
 from minik8s.componentbase.net.websocket import WebSocket, WebSocketError
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 
 log = logging.getLogger(__name__)

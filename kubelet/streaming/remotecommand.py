@@ -14,7 +14,7 @@ from typing import Any, Protocol
 import orjson
 
 from minik8s.componentbase.net.websocket import WebSocket, WebSocketError
-from minik8s.kubelet.cri.api import ExecSession, RuntimeServiceError
+from minik8s.kubelet.criapi import ExecSession, RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 
 log = logging.getLogger(__name__)

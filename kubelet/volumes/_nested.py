@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from pathlib import Path
 
-from minik8s.kubelet.cri.api import Mount
 from minik8s.kubelet.cri.shim import paths
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.nodefiles import existing_parent
 

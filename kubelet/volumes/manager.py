@@ -21,7 +21,7 @@ from minik8s.kubelet.container.expansion import expand, referenced
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
 from minik8s.kubelet.container.security import fs_group
-from minik8s.kubelet.cri.api import Device, Mount
+from minik8s.kubelet.criapi import Device, Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.volumes import _memory, _nested, _secrets, atomic, envfile, hostpath, mounting, payload, subpath

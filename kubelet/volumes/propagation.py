@@ -11,7 +11,7 @@ from pathlib import Path
 
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet._containerized import on_host
-from minik8s.kubelet.cri.api import Mount
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting
 

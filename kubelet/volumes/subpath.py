@@ -17,7 +17,7 @@ log = logging.getLogger(__name__)
 def prepare(volume: str, sub: str, mount: str, container: str) -> tuple[str, str]:
     """Resolve the subPath ``sub`` within the directory ``volume``, creating missing directories.
 
-    Return ``(volume directory, subPath's absolute path)``, both free of symlinks, for a :class:`kubelet.cri.api.Mount`.
+    Return ``(volume directory, subPath's absolute path)``, both free of symlinks, for a :class:`kubelet.criapi.Mount`.
 
     Raises ContainerFailure with upstream's messages, which name the ``mount`` and ``container`` but reveal nothing
     about the host.

@@ -1,4 +1,4 @@
-"""An in-memory runtime and image service that implement :mod:`kubelet.cri.api`. Containers run until a test ends them."""
+"""An in-memory runtime and image service that implement :mod:`kubelet.criapi`. Containers run until a test ends them."""
 
 import asyncio
 import itertools
@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     Container,
     ContainerConfig,
     ContainerEvent,

@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     ContainerMetadata,
     ContainerState,
     ContainerStatus,

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.rest import MERGE_PATCH
-from minik8s.kubelet.cri.api import ContainerState, SandboxState
+from minik8s.kubelet.criapi import ContainerState, SandboxState
 from tests.kubelet.conftest import Node, condition, state
 
 pytestmark = pytest.mark.linux

@@ -6,7 +6,8 @@ import pytest
 
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container.security import _seccomp
-from minik8s.kubelet.images import hosts, reference
+from minik8s.kubelet.cri.native.imagestore import hosts
+from minik8s.kubelet.images import reference
 from minik8s.kubelet.kuberuntime.imagemanager import _node_auths
 from minik8s.kubelet.manifests import sources
 from tests.apiserver.harness import Pki

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import ContainerState, RuntimeFeatures
+from minik8s.kubelet.criapi import ContainerState, RuntimeFeatures
 from tests.kubelet.conftest import condition, state
 from tests.kubelet.server.client import KubeletClient
 

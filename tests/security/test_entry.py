@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import Mount, NamespaceMode, RuntimeServiceError, SecurityContext
 from minik8s.kubelet.cri.shim.processes import start_time
+from minik8s.kubelet.criapi import Mount, NamespaceMode, RuntimeServiceError, SecurityContext
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as node
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubelet.cri.api import LogLimits
+from minik8s.kubelet.criapi import LogLimits
 from minik8s.kubelet.server.logs import LogOptions, read
 from minik8s.kubelet.spdy import frames
 from minik8s.kubelet.spdy.connection import SpdyConnection

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from tests.kubelet.images.archives import REF, docker_files, layout, packed
 from tests.kubelet.images.registry_server import BuiltImage, build, digest_of, tar_of
 from tests.kubelet.images.test_archive import load
@@ -46,7 +46,7 @@ def test_archive_entry_names_cannot_reach_host_files(
 
 
 def test_oci_layout_symlinks_cannot_read_host_files(tmp_path: Path) -> None:
-    from minik8s.kubelet.images.__main__ import main
+    from minik8s.kubelet.cri.imagecommand import main
 
     secret = tmp_path / "secret"
     secret.write_text("{}")
@@ -59,7 +59,7 @@ def test_oci_layout_symlinks_cannot_read_host_files(tmp_path: Path) -> None:
 
 
 def test_oci_layout_cannot_reference_files_outside_itself(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    from minik8s.kubelet.images.__main__ import main
+    from minik8s.kubelet.cri.imagecommand import main
 
     (tmp_path / "secret").write_bytes(tar_of(("f", b"x")))
     files = docker_files((image(), ["shop:1"]), Layers=["../secret"], Config="../config")

@@ -9,7 +9,7 @@ import pytest_asyncio
 
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.state.spec import Spec
-from minik8s.kubelet.cri.api import PortMapping
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.pods import PodNetwork, purge
 from tests.security.wires import (

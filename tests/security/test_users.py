@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import Mount, SecurityContext
 from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.criapi import Mount, SecurityContext
 from minik8s.testing import Cluster
 from tests.host import commands
 from tests.kubelet.cri.conftest import Node, own_network

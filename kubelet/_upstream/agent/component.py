@@ -17,11 +17,11 @@ from minik8s.componentbase.retrylog import RetryLog
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.kubelet._upstream.agent.images import LocalImages
-from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.network import RemoteNetwork
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network import routes
 
 log = logging.getLogger(__name__)

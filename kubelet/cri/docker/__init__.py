@@ -17,9 +17,9 @@ engine, except for pods with pod-level or process limits (:mod:`._podcgroups`).
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.cri.api import LogLimits
     from minik8s.kubelet.cri.docker.images import DockerImages
     from minik8s.kubelet.cri.docker.runtime import DockerRuntime
+    from minik8s.kubelet.criapi import LogLimits
     from minik8s.kubelet.network.interface import Plugins
 
 

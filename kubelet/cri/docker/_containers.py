@@ -5,11 +5,11 @@ import logging
 import secrets
 from typing import Any
 
-from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker import _podman, objects
 from minik8s.kubelet.cri.docker._pauseimages import PauseImages
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.streams import request
+from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
 
 logger = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ import time
 from collections import defaultdict
 
 from minik8s.componentbase import wait
-from minik8s.kubelet.cri.api import ContainerStatus
+from minik8s.kubelet.criapi import ContainerStatus
 
 #: The engine's events that explain a SIGKILL. ``kill`` means that a client of the engine has sent a signal.
 CAUSES = ("oom", "kill")

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet._containerized import on_host
-from minik8s.kubelet.cri.api import PodSandboxConfig, RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
+from minik8s.kubelet.criapi import PodSandboxConfig, RuntimeServiceError
 
 if TYPE_CHECKING:
     from minik8s.kubelet.cri.docker._slices import Slices

@@ -6,7 +6,7 @@ A kubelet in a container gets a new namespace at each start, while the engine ke
 import logging
 
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork, link_name
 

@@ -8,14 +8,14 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.host import statefile
-from minik8s.kubelet.cri import api
-from minik8s.kubelet.cri.api import NamespaceMode, RuntimeServiceError, SandboxState
+from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.docker import _hostnetwork, objects
 from minik8s.kubelet.cri.docker._containers import Containers
 from minik8s.kubelet.cri.docker._reattach import reattach
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.podfiles import hosts, of_host, resolv_conf
+from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError, SandboxState
 from minik8s.kubelet.network.interface import Network
 from minik8s.kubelet.network.pods import PodNetwork
 
@@ -76,10 +76,10 @@ class Sandboxes:
             await self._containers.kill(sandbox_id)
         self._events.publish(sandbox_id, sandbox_id, "CONTAINER_STARTED_EVENT")  # its status has addresses now
 
-    async def create(self, config: api.PodSandboxConfig, cgroup: dict[str, Any]) -> str:
+    async def create(self, config: criapi.PodSandboxConfig, cgroup: dict[str, Any]) -> str:
         """Create a pause container, with ``cgroup`` added to its host configuration, and return its id."""
         if not config.host_users:
-            raise RuntimeServiceError(api.NO_USER_NAMESPACES)
+            raise RuntimeServiceError(criapi.NO_USER_NAMESPACES)
         if self.network is not None and config.network is not NamespaceMode.NODE and not self.network.ready[0]:
             raise RuntimeServiceError(f"the pod network is not ready: {self.network.ready[1]}")
         joins_node = self.network is not None and config.network is NamespaceMode.NODE
@@ -99,7 +99,7 @@ class Sandboxes:
             body["ExposedPorts"] = {port: {} for port in host_config["PortBindings"]}
         return await self._containers.create(objects.sandbox_name(config), body)
 
-    async def start(self, sandbox_id: str, config: api.PodSandboxConfig) -> None:
+    async def start(self, sandbox_id: str, config: criapi.PodSandboxConfig) -> None:
         """Start the pause container, connect it, and write the files that its containers mount."""
         await self._engine.call("start", sandbox_id)
         ip = ""
@@ -113,15 +113,15 @@ class Sandboxes:
             await _hostnetwork.wait_joined(self._engine, sandbox_id)
         self._write_pod_files(sandbox_id, config, ip)
 
-    async def status(self, sandbox_id: str) -> api.PodSandboxStatus:
+    async def status(self, sandbox_id: str) -> criapi.PodSandboxStatus:
         details = await self._engine.call("inspect_container", sandbox_id)
         labels, annotations = objects.given(details["Config"]["Labels"])
-        metadata = api.PodSandboxMetadata(**orjson.loads(details["Config"]["Labels"][objects.METADATA]))
+        metadata = criapi.PodSandboxMetadata(**orjson.loads(details["Config"]["Labels"][objects.METADATA]))
         ready = details["State"]["Status"] == "running"
         ips = [objects.address(details)]
         if self.network is not None:
             ips = self.network.addresses_of(sandbox_id)
-        return api.PodSandboxStatus(
+        return criapi.PodSandboxStatus(
             id=sandbox_id,
             metadata=metadata,
             state=SandboxState.READY if ready else SandboxState.NOTREADY,
@@ -138,7 +138,7 @@ class Sandboxes:
     def _sandbox_dir(self, sandbox_id: str) -> Path:
         return self._state_dir / "sandboxes" / sandbox_id
 
-    def _write_pod_files(self, sandbox_id: str, config: api.PodSandboxConfig, ip: str) -> None:
+    def _write_pod_files(self, sandbox_id: str, config: criapi.PodSandboxConfig, ip: str) -> None:
         directory = self._sandbox_dir(sandbox_id)
         directory.mkdir(parents=True, exist_ok=True)
         entries = of_host("/etc/hosts") if config.network is NamespaceMode.NODE else hosts(config.hostname, ip)

@@ -12,9 +12,9 @@ from jeepney.io.blocking import open_dbus_connection
 from jeepney.wrappers import unwrap_msg
 
 from minik8s.kubelet._containerized import on_host
-from minik8s.kubelet.cri.api import PodSandboxConfig
 from minik8s.kubelet.cri.native.cgroups import cpu_weight
 from minik8s.kubelet.cri.native.places import cgroup_key
+from minik8s.kubelet.criapi import PodSandboxConfig
 
 _MANAGER = DBusAddress("/org/freedesktop/systemd1", "org.freedesktop.systemd1", "org.freedesktop.systemd1.Manager")
 _SECONDS = 30.0

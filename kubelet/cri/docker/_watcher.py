@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from minik8s.kubelet.cri import api
+from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.docker import _oomkills, events, objects
 from minik8s.kubelet.cri.docker._containers import Containers
 from minik8s.kubelet.cri.docker.engine import Engine
@@ -28,7 +28,7 @@ _EVENTS = {
 class Watcher:
     """Publishes to ``hub`` from :meth:`start` until :meth:`close`."""
 
-    def __init__(self, engine: Engine, containers: Containers, hub: EventHub, log_limits: api.LogLimits) -> None:
+    def __init__(self, engine: Engine, containers: Containers, hub: EventHub, log_limits: criapi.LogLimits) -> None:
         self._engine = engine
         self._containers = containers
         self._events = hub

@@ -8,10 +8,9 @@ from typing import IO, Any
 
 import docker
 import orjson
-import requests
 
-from minik8s.kubelet.cri.api import ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.streams import EngineStream, request
+from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
 
 _THREADS = 8
@@ -107,7 +106,7 @@ class Engine:
             raise NotFound(str(error.explanation)) from error
         except docker.errors.APIError as error:
             raise RuntimeServiceError(str(error.explanation or error)) from error
-        except (docker.errors.DockerException, requests.RequestException) as error:
+        except (docker.errors.DockerException, OSError) as error:  # its HTTP client's errors are OSErrors
             raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {error}") from error
 
     async def writable_layer_size(self, container_id: str) -> int:

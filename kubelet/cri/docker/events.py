@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Mapping
 
 import orjson
 
-from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.docker.streams import request
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 logger = logging.getLogger(__name__)
 

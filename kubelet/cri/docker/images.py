@@ -5,14 +5,14 @@ import io
 import os
 from typing import Any
 
-from minik8s.kubelet.cri.api import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
+from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import hostimage, replaced
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
 
 class DockerImages:
-    """The :class:`kubelet.cri.api.ImageService` backed by a Docker engine.
+    """The :class:`kubelet.criapi.ImageService` backed by a Docker engine.
 
     The image ``mk8s.local/host`` normally runs the programs installed on the engine's machine. A kubelet that itself
     runs in a container cannot see those, so ``MK8S_HOST_IMAGE`` names the kubelet's own image, which is then used

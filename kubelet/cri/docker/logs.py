@@ -11,10 +11,10 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from minik8s.componentbase.backoff import Backoff
-from minik8s.kubelet.cri.api import LogLimits, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.objects import nanoseconds
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, frames, request
 from minik8s.kubelet.cri.shim.log import MAX_LINE, RotatingFile
+from minik8s.kubelet.criapi import LogLimits, NotFound, RuntimeServiceError
 from minik8s.kubelet.logfiles import rotated
 
 logger = logging.getLogger(__name__)

@@ -7,10 +7,9 @@ from typing import Any
 
 import orjson
 
-from minik8s.kubelet import sysctls
-from minik8s.kubelet.cri import api
-from minik8s.kubelet.cri.api import ContainerState, NamespaceMode, SandboxState
+from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri.podfiles import read_profile
+from minik8s.kubelet.criapi import ContainerState, NamespaceMode, SandboxState
 
 # cri-dockerd's labels
 TYPE = "io.kubernetes.docker.type"
@@ -49,12 +48,12 @@ def nanoseconds(text: str) -> int:
     return seconds * 1_000_000_000 + int((fraction or "").ljust(9, "0")[:9])
 
 
-def sandbox_name(config: api.PodSandboxConfig) -> str:
+def sandbox_name(config: criapi.PodSandboxConfig) -> str:
     pod = config.metadata
     return f"{_NAME_PREFIX}_POD_{pod.name}_{pod.namespace}_{pod.uid}_{pod.attempt}"
 
 
-def container_name(config: api.ContainerConfig, sandbox: api.PodSandboxConfig) -> str:
+def container_name(config: criapi.ContainerConfig, sandbox: criapi.PodSandboxConfig) -> str:
     pod = sandbox.metadata
     return f"{_NAME_PREFIX}_{config.metadata.name}_{pod.name}_{pod.namespace}_{pod.uid}_{config.metadata.attempt}"
 
@@ -64,11 +63,11 @@ def _labels(kind: str, labels: dict[str, str], annotations: dict[str, str], meta
     return merged | {TYPE: kind, METADATA: orjson.dumps(metadata).decode()}
 
 
-def sandbox_labels(config: api.PodSandboxConfig) -> dict[str, str]:
+def sandbox_labels(config: criapi.PodSandboxConfig) -> dict[str, str]:
     return _labels("podsandbox", config.labels, config.annotations, config.metadata)
 
 
-def container_labels(config: api.ContainerConfig, sandbox: str, log_path: str) -> dict[str, str]:
+def container_labels(config: criapi.ContainerConfig, sandbox: str, log_path: str) -> dict[str, str]:
     labels = _labels("container", config.labels, config.annotations, config.metadata)
     return labels | {SANDBOX_ID: sandbox, LOG_PATH: log_path}
 
@@ -91,7 +90,7 @@ def given(labels: dict[str, str]) -> tuple[dict[str, str], dict[str, str]]:
     return rest, annotations
 
 
-def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> dict[str, Any]:
+def sandbox_host_config(config: criapi.PodSandboxConfig, *, own_network: bool) -> dict[str, Any]:
     """Build a pause container's HostConfig.
 
     With ``own_network``, Docker gives it no network because the kubelet attaches it to the pod network afterwards;
@@ -122,7 +121,7 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
     return host_config
 
 
-def _sysctls(config: api.PodSandboxConfig) -> dict[str, str]:
+def _sysctls(config: criapi.PodSandboxConfig) -> dict[str, str]:
     """Validate and return the pod's sysctls. This is checked here too, because runc's own check varies by version."""
     private_namespaces = [
         kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE
@@ -133,10 +132,10 @@ def _sysctls(config: api.PodSandboxConfig) -> dict[str, str]:
             for path, value in sysctls.namespaced_paths(config.sysctls, private_namespaces).items()
         }
     except ValueError as error:
-        raise api.RuntimeServiceError(str(error)) from error
+        raise criapi.RuntimeServiceError(str(error)) from error
 
 
-def resources(limits: api.LinuxResources) -> dict[str, int | str]:
+def resources(limits: criapi.LinuxResources) -> dict[str, int | str]:
     """Translate resource limits to ``HostConfig`` fields, omitting those that are unset."""
     fields: dict[str, int | str] = {
         "Memory": limits.memory_limit_in_bytes,
@@ -151,8 +150,8 @@ def resources(limits: api.LinuxResources) -> dict[str, int | str]:
 
 
 def container_host_config(
-    config: api.ContainerConfig,
-    sandbox_config: api.PodSandboxConfig,
+    config: criapi.ContainerConfig,
+    sandbox_config: criapi.PodSandboxConfig,
     sandbox: str,
     pod_files: dict[str, str],
     oom_score_adj: int,
@@ -198,7 +197,9 @@ def container_host_config(
     return host_config
 
 
-def _mounts(config: api.ContainerConfig, pod_files: dict[str, str], recursive_by_default: bool) -> list[dict[str, Any]]:
+def _mounts(
+    config: criapi.ContainerConfig, pod_files: dict[str, str], recursive_by_default: bool
+) -> list[dict[str, Any]]:
     """Return the mounts of the pod's files that no volume replaces, then of the volumes, then of the image volumes."""
     mounted = {mount.container_path.rstrip("/") for mount in config.mounts}
     files = [
@@ -231,7 +232,7 @@ def _mounts(config: api.ContainerConfig, pod_files: dict[str, str], recursive_by
     return [*files, *volumes, *images]
 
 
-def _bind_options(mount: api.Mount, recursive_by_default: bool) -> dict[str, Any]:
+def _bind_options(mount: criapi.Mount, recursive_by_default: bool) -> dict[str, Any]:
     options: dict[str, Any] = {"Propagation": _PROPAGATION.get(mount.propagation, "")}
     if mount.recursive_read_only:
         options["ReadOnlyForceRecursive"] = True
@@ -246,7 +247,7 @@ def address(details: dict[str, Any]) -> str:
     return next((network["IPAddress"] for network in networks.values() if network.get("IPAddress")), "")
 
 
-def security_options(security: api.SecurityContext) -> list[str]:
+def security_options(security: criapi.SecurityContext) -> list[str]:
     """Build Docker's ``SecurityOpt`` list.
 
     ``RuntimeDefault`` seccomp is the engine's profile; a local profile is passed inline.
@@ -264,7 +265,7 @@ def security_options(security: api.SecurityContext) -> list[str]:
     return options
 
 
-def user(security: api.SecurityContext, image_user: str = "") -> str:
+def user(security: criapi.SecurityContext, image_user: str = "") -> str:
     """Return Docker's ``User``. It cannot name a group alone, so that goes with the image's user."""
     name = str(security.run_as_user) if security.run_as_user is not None else security.run_as_username
     if security.run_as_group is not None:
@@ -272,12 +273,12 @@ def user(security: api.SecurityContext, image_user: str = "") -> str:
     return name
 
 
-def sandbox(entry: dict[str, Any]) -> api.PodSandbox:
+def sandbox(entry: dict[str, Any]) -> criapi.PodSandbox:
     """Convert an entry of the engine's container list to a ``PodSandbox``."""
     labels, annotations = given(entry["Labels"])
     state = SandboxState.READY if entry["State"] == "running" else SandboxState.NOTREADY
-    metadata = api.PodSandboxMetadata(**orjson.loads(entry["Labels"][METADATA]))
-    return api.PodSandbox(entry["Id"], metadata, state, entry["Created"] * 1_000_000_000, labels, annotations)
+    metadata = criapi.PodSandboxMetadata(**orjson.loads(entry["Labels"][METADATA]))
+    return criapi.PodSandbox(entry["Id"], metadata, state, entry["Created"] * 1_000_000_000, labels, annotations)
 
 
 def listed_state(entry: dict[str, Any]) -> ContainerState:
@@ -292,12 +293,12 @@ def listed_state(entry: dict[str, Any]) -> ContainerState:
     return ContainerState.UNKNOWN
 
 
-def container(entry: dict[str, Any]) -> api.Container:
+def container(entry: dict[str, Any]) -> criapi.Container:
     labels, annotations = given(entry["Labels"])
-    return api.Container(
+    return criapi.Container(
         id=entry["Id"],
         pod_sandbox_id=entry["Labels"][SANDBOX_ID],
-        metadata=api.ContainerMetadata(**orjson.loads(entry["Labels"][METADATA])),
+        metadata=criapi.ContainerMetadata(**orjson.loads(entry["Labels"][METADATA])),
         image=entry["Image"],
         image_ref=entry["ImageID"],
         state=listed_state(entry),
@@ -307,15 +308,15 @@ def container(entry: dict[str, Any]) -> api.Container:
     )
 
 
-def container_status(details: dict[str, Any]) -> api.ContainerStatus:
+def container_status(details: dict[str, Any]) -> criapi.ContainerStatus:
     """Convert the engine's container inspection to a ``ContainerStatus``."""
     state = details["State"]
     config = details["Config"]
     labels, annotations = given(config["Labels"])
-    status = api.ContainerStatus(
+    status = criapi.ContainerStatus(
         id=details["Id"],
         pod_sandbox_id=config["Labels"][SANDBOX_ID],
-        metadata=api.ContainerMetadata(**orjson.loads(config["Labels"][METADATA])),
+        metadata=criapi.ContainerMetadata(**orjson.loads(config["Labels"][METADATA])),
         image=config["Image"],
         image_ref=details["Image"],
         state=listed_state({"State": state["Status"]}),
@@ -328,7 +329,7 @@ def container_status(details: dict[str, Any]) -> api.ContainerStatus:
         message=state["Error"],
         log_path=config["Labels"][LOG_PATH],
         mounts=[
-            api.Mount(mount["Destination"], mount["Source"], not mount["RW"]) for mount in details.get("Mounts", [])
+            criapi.Mount(mount["Destination"], mount["Source"], not mount["RW"]) for mount in details.get("Mounts", [])
         ],
     )
     if status.state is ContainerState.RUNNING:
@@ -347,14 +348,14 @@ def container_status(details: dict[str, Any]) -> api.ContainerStatus:
     return status
 
 
-def stats(container: api.Container, data: dict[str, Any]) -> api.ContainerStats | None:
+def stats(container: criapi.Container, data: dict[str, Any]) -> criapi.ContainerStats | None:
     """Convert the engine's sample of a container's usage. Return None if it has exited."""
     memory = data.get("memory_stats", {})
     if "usage" not in memory:
         return None
     details = memory.get("stats", {})
     inactive = details.get("total_inactive_file", details.get("inactive_file", 0))
-    return api.ContainerStats(
+    return criapi.ContainerStats(
         container.id,
         container.metadata.name,
         nanoseconds(data["read"]),

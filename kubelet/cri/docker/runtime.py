@@ -9,9 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.componentbase.linux.privileges import has_root
-from minik8s.kubelet import _containerized
-from minik8s.kubelet.cri import api, cdi
-from minik8s.kubelet.cri.api import ContainerState, NotFound, RuntimeServiceError
+from minik8s.kubelet import _containerized, criapi
+from minik8s.kubelet.cri import cdi
 from minik8s.kubelet.cri.docker import objects, sessions
 from minik8s.kubelet.cri.docker._containers import Containers
 from minik8s.kubelet.cri.docker._pauseimages import PauseImages
@@ -25,6 +24,7 @@ from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
+from minik8s.kubelet.criapi import ContainerState, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import hostimage, replaced
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
@@ -33,7 +33,7 @@ logger = logging.getLogger(__name__)
 
 
 class DockerRuntime:
-    """The :class:`kubelet.cri.api.RuntimeService` backed by a Docker engine."""
+    """The :class:`kubelet.criapi.RuntimeService` backed by a Docker engine."""
 
     def __init__(
         self,
@@ -44,7 +44,7 @@ class DockerRuntime:
         root_dir: str,
         pod_cidr: str,
         pause_image: str,
-        log_limits: api.LogLimits | None = None,
+        log_limits: criapi.LogLimits | None = None,
         cni: Plugins | None = None,
         hide: tuple[str, ...] = (),
     ) -> None:
@@ -57,7 +57,7 @@ class DockerRuntime:
         node_labels = {objects.NODE: node_name, objects.ROOT_DIR: os.path.realpath(root_dir)}
         self._containers = Containers(engine, node_labels, PauseImages(engine, images, pause_image))
         self._events = EventHub()
-        self._watcher = Watcher(engine, self._containers, self._events, log_limits or api.LogLimits())
+        self._watcher = Watcher(engine, self._containers, self._events, log_limits or criapi.LogLimits())
         self._sandboxes = Sandboxes(engine, self._containers, self._events, self._state_dir)
         self._pins = Pins(engine.endpoint)
         self._pod_cgroups = PodCgroups(root_dir)
@@ -89,8 +89,8 @@ class DockerRuntime:
     async def version(self) -> tuple[str, str]:
         return "podman" if self._engine.is_podman else "docker", self._engine.version
 
-    async def features(self) -> api.RuntimeFeatures:
-        return api.RuntimeFeatures(recursive_read_only_mounts=self._engine.recursive_read_only)
+    async def features(self) -> criapi.RuntimeFeatures:
+        return criapi.RuntimeFeatures(recursive_read_only_mounts=self._engine.recursive_read_only)
 
     async def status(self) -> dict[str, tuple[bool, str]]:
         try:
@@ -104,12 +104,12 @@ class DockerRuntime:
     async def update_runtime_config(self, pod_cidr: str) -> None:
         await self._sandboxes.apply_pod_cidr(pod_cidr)
 
-    def events(self) -> AsyncIterator[api.ContainerEvent]:
+    def events(self) -> AsyncIterator[criapi.ContainerEvent]:
         return self._events.subscribe()
 
     # Sandboxes
 
-    async def run_pod_sandbox(self, config: api.PodSandboxConfig) -> str:
+    async def run_pod_sandbox(self, config: criapi.PodSandboxConfig) -> str:
         """Start a pause container and attach it to the pod network. It is removed again if any step fails."""
         sandbox_id = await self._sandboxes.create(config, self._pod_cgroups.host_config(config))
         try:
@@ -145,20 +145,20 @@ class DockerRuntime:
             await self._pod_cgroups.remove(uid)
         self._sandboxes.remove_files(pod_sandbox_id)
 
-    async def _containers_in(self, pod_sandbox_id: str) -> list[api.Container]:
+    async def _containers_in(self, pod_sandbox_id: str) -> list[criapi.Container]:
         listed = await self._containers.of_type("container", f"{objects.SANDBOX_ID}={pod_sandbox_id}")
         return [objects.container(entry) for entry in listed]
 
-    async def pod_sandbox_status(self, pod_sandbox_id: str) -> api.PodSandboxStatus:
+    async def pod_sandbox_status(self, pod_sandbox_id: str) -> criapi.PodSandboxStatus:
         return await self._sandboxes.status(pod_sandbox_id)
 
-    async def list_pod_sandbox(self) -> list[api.PodSandbox]:
+    async def list_pod_sandbox(self) -> list[criapi.PodSandbox]:
         return [objects.sandbox(entry) for entry in await self._containers.of_type("podsandbox")]
 
     # Containers
 
     async def create_container(
-        self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
+        self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
         """Create a container with its CDI devices, pinned subPaths and any host programs that its image needs."""
         if config.cdi_devices:  # most nodes have none
@@ -172,7 +172,7 @@ class DockerRuntime:
         if config.image in hostimage.NAMES and not config.command and not config.args:
             config = replace(config, args=["/bin/sh"])  # a stand-in image has another default
 
-        async def create(mounts: list[api.Mount]) -> str:
+        async def create(mounts: list[criapi.Mount]) -> str:
             mounts = [*programs, *mounts]
             return await self._create_container(pod_sandbox_id, replace(config, mounts=mounts), sandbox_config)
 
@@ -181,7 +181,7 @@ class DockerRuntime:
         return await self._pins.around(create, config.mounts, sandbox_pid=sandbox_pid)
 
     async def _create_container(
-        self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
+        self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
         """Translate a CRI container configuration to Docker's, and create the container."""
         log = os.path.join(sandbox_config.log_directory, config.log_path) if config.log_path else ""
@@ -258,10 +258,10 @@ class DockerRuntime:
         await self._watcher.stop_log_pump(container_id)
         await replaced.free(self._engine)
 
-    async def list_containers(self) -> list[api.Container]:
+    async def list_containers(self) -> list[criapi.Container]:
         return [objects.container(entry) for entry in await self._containers.of_type("container")]
 
-    async def container_status(self, container_id: str) -> api.ContainerStatus:
+    async def container_status(self, container_id: str) -> criapi.ContainerStatus:
         image_id = self._image_ids.pop(container_id, "")  # it stays out if the container was pruned
         details = await self._engine.call("inspect_container", container_id)
         if container_id in self._start_errors and details["State"]["Status"] == "created":
@@ -275,7 +275,7 @@ class DockerRuntime:
                 await self._watcher.oom_kills.set_reason(status)
         return status
 
-    async def update_container_resources(self, container_id: str, resources: api.LinuxResources) -> None:
+    async def update_container_resources(self, container_id: str, resources: criapi.LinuxResources) -> None:
         await self._containers.update(container_id, objects.resources(resources))
 
     # Inside containers
@@ -310,12 +310,12 @@ class DockerRuntime:
         """Return the bytes in a container's writable layer. Engines do not count inodes, so those are 0."""
         return 0 if inodes else await self._engine.writable_layer_size(container_id)
 
-    async def list_container_stats(self) -> list[api.ContainerStats]:
+    async def list_container_stats(self) -> list[criapi.ContainerStats]:
         running = [c for c in await self.list_containers() if c.state is ContainerState.RUNNING]
         samples = await asyncio.gather(*(self._stats(c) for c in running))
         return [stats for stats in samples if stats is not None]
 
-    async def _stats(self, container: api.Container) -> api.ContainerStats | None:
+    async def _stats(self, container: criapi.Container) -> criapi.ContainerStats | None:
         """Read a container's usage from the engine. Return None if it has exited."""
         try:
             data = await self._engine.call("stats", container.id, stream=False, one_shot=True)

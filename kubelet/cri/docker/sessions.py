@@ -1,4 +1,4 @@
-"""Exec and attach sessions over the engine's hijacked connections, as :class:`kubelet.cri.api.ExecSession`."""
+"""Exec and attach sessions over the engine's hijacked connections, as :class:`kubelet.criapi.ExecSession`."""
 
 import asyncio
 import contextlib
@@ -12,10 +12,10 @@ from typing import Any
 from minik8s.componentbase import wait
 from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.net import relay
-from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker._readahead import ReadAhead
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, EngineStream, frames, request
+from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
 
 logger = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 import orjson
 
 from minik8s.componentbase.net import httpstream
-from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
 
 _MAX_HEAD = 65536
 _FRAME_HEADER = 8  # the stream number, three bytes of padding, and the payload's size

@@ -16,7 +16,8 @@ from minik8s.apimachinery.hollowbehavior import Behavior
 from minik8s.apimachinery.podresources import is_sidecar
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.cri.events import EventHub
+from minik8s.kubelet.criapi import (
     Container,
     ContainerConfig,
     ContainerEvent,
@@ -33,7 +34,6 @@ from minik8s.kubelet.cri.api import (
     RuntimeServiceError,
     SandboxState,
 )
-from minik8s.kubelet.cri.events import EventHub
 
 NAME = "hollow"
 NO_PROCESS = "the pod is on a hollow node, where containers run no process"

@@ -17,17 +17,16 @@ import time
 from typing import Any
 
 from minik8s.componentbase import wait
-from minik8s.kubelet import trees
-from minik8s.kubelet.cri import api
-from minik8s.kubelet.cri.api import ContainerState, NotFound, RuntimeServiceError
+from minik8s.kubelet import criapi, trees
 from minik8s.kubelet.cri.native import devices, spec, usage
 from minik8s.kubelet.cri.native.images import NativeImages
+from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.shimclient import ShimConnection, ShimGone
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
-from minik8s.kubelet.images.store import ImageFiles
+from minik8s.kubelet.criapi import ContainerState, NotFound, RuntimeServiceError
 
 logger = logging.getLogger(__name__)
 
@@ -84,7 +83,7 @@ class Containers:
             raise NotFound(f"no container {id}")
         return record
 
-    async def create(self, pod_sandbox_id: str, config: api.ContainerConfig) -> str:
+    async def create(self, pod_sandbox_id: str, config: criapi.ContainerConfig) -> str:
         sandbox = self._sandboxes.get(pod_sandbox_id)
         if not self._sandboxes.is_ready(sandbox):
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not ready")
@@ -100,7 +99,7 @@ class Containers:
         self._node.events.publish(sandbox.id, id, "CONTAINER_CREATED_EVENT")
         return id
 
-    def _create_on_disk(self, id: str, sandbox: Sandbox, config: api.ContainerConfig, image: ImageFiles) -> None:
+    def _create_on_disk(self, id: str, sandbox: Sandbox, config: criapi.ContainerConfig, image: ImageFiles) -> None:
         log = os.path.join(sandbox.config.log_directory, config.log_path) if config.log_path else ""
         if log:
             os.makedirs(os.path.dirname(log), mode=0o755, exist_ok=True)
@@ -173,7 +172,7 @@ class Containers:
         live = [record for record in self.in_sandbox(sandbox.id) if record.state is not ContainerState.EXITED]
         total = sum(record.config.resources.cpu_shares for record in live)
         if total and not sandbox.config.cpu_shares:
-            self._node.cgroups.create(sandbox.cgroup, api.LinuxResources(cpu_shares=total))
+            self._node.cgroups.create(sandbox.cgroup, criapi.LinuxResources(cpu_shares=total))
 
     def _target_pid(self, record: ContainerRecord) -> int:
         """Return the pid of the target container whose PID namespace this one joins, or 0 if there is none."""
@@ -297,9 +296,9 @@ class Containers:
         await self._images.free_replaced()
         self._node.events.publish(record.sandbox_id, record.id, "CONTAINER_DELETED_EVENT")
 
-    def all(self) -> list[api.Container]:
+    def all(self) -> list[criapi.Container]:
         return [
-            api.Container(
+            criapi.Container(
                 record.id,
                 record.sandbox_id,
                 record.config.metadata,
@@ -313,10 +312,10 @@ class Containers:
             for record in self._node.records.containers.values()
         ]
 
-    def status(self, container_id: str) -> api.ContainerStatus:
+    def status(self, container_id: str) -> criapi.ContainerStatus:
         record = self.get(container_id)
         config = record.config
-        return api.ContainerStatus(
+        return criapi.ContainerStatus(
             id=record.id,
             pod_sandbox_id=record.sandbox_id,
             metadata=config.metadata,
@@ -336,7 +335,7 @@ class Containers:
             user=self._node.records.user(record.id),
         )
 
-    def update(self, container_id: str, resources: api.LinuxResources) -> None:
+    def update(self, container_id: str, resources: criapi.LinuxResources) -> None:
         record = self.get(container_id)
         if self._node.cgroups.available and record.state is ContainerState.RUNNING:
             path = f"{self._sandboxes.get(record.sandbox_id).cgroup}/{record.id}"
@@ -357,7 +356,7 @@ class Containers:
             raise RuntimeServiceError(f"container {container_id[:12]} is not running")
         return connection
 
-    def stats(self) -> list[api.ContainerStats]:
+    def stats(self) -> list[criapi.ContainerStats]:
         """Return the resource usage of the running containers."""
         stats = []
         for record in self._node.records.containers.values():
@@ -367,7 +366,9 @@ class Containers:
                 if counters is not None:
                     layer = str(self._node.records.container_directory(record.id) / "upper")
                     name = record.config.metadata.name
-                    stats.append(api.ContainerStats(record.id, name, time.time_ns(), *counters, writable_layer=layer))
+                    stats.append(
+                        criapi.ContainerStats(record.id, name, time.time_ns(), *counters, writable_layer=layer)
+                    )
         return stats
 
 

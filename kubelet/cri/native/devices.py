@@ -10,8 +10,8 @@ import stat
 import struct
 from collections.abc import Iterable, Sequence
 
-from minik8s.kubelet.cri.api import Device, RuntimeServiceError
 from minik8s.kubelet.cri.native.seccomp import system_calls
+from minik8s.kubelet.criapi import Device, RuntimeServiceError
 
 _ANY = -1
 # (kind, major, minor, read-write-mknod): what runc and containerd allow every container

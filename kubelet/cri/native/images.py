@@ -8,9 +8,9 @@ image store.
 import hashlib
 from collections.abc import Iterable
 
-from minik8s.kubelet.cri.api import Image, ImageNotFound, Mount, RuntimeServiceError
+from minik8s.kubelet.cri.native.imagestore.store import HOST_LAYER, ImageFiles, ImageStore
+from minik8s.kubelet.criapi import Image, ImageNotFound, Mount, RuntimeServiceError
 from minik8s.kubelet.images.host import HostLayer, programs
-from minik8s.kubelet.images.store import HOST_LAYER, ImageFiles, ImageStore
 
 HOST_PREFIX = "mk8s.local/"
 
@@ -24,7 +24,7 @@ def with_tag(name: str) -> str:
 
 
 class NativeImages:
-    """The native runtime's :class:`kubelet.cri.api.ImageService`."""
+    """The native runtime's :class:`kubelet.criapi.ImageService`."""
 
     def __init__(self, store: ImageStore, runtime_mode: "RuntimeMode") -> None:
         self._store = store

@@ -4,13 +4,13 @@ import asyncio
 import logging
 from dataclasses import dataclass, field
 
-from minik8s.kubelet.cri.api import LogLimits
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
 from minik8s.kubelet.cri.native.images import RuntimeMode
 from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories, state_directory
 from minik8s.kubelet.cri.native.records import Records
 from minik8s.kubelet.cri.native.spawning import Spawner
+from minik8s.kubelet.criapi import LogLimits
 from minik8s.kubelet.network.interface import Network
 
 logger = logging.getLogger(__name__)

@@ -18,8 +18,7 @@ from typing import Any, TypeVar
 import orjson
 
 from minik8s.componentbase.host import statefile
-from minik8s.kubelet import trees
-from minik8s.kubelet.cri import api
+from minik8s.kubelet import criapi, trees
 
 logger = logging.getLogger(__name__)
 
@@ -32,7 +31,7 @@ class Sandbox:
     """The record of a sandbox, stored as ``sandbox.json``."""
 
     id: str
-    config: api.PodSandboxConfig
+    config: criapi.PodSandboxConfig
     created_at: int
     mode: str  # root, user or plain: see privileges.py
     cgroup: str = ""
@@ -51,7 +50,7 @@ class ContainerRecord:
 
     id: str
     sandbox_id: str
-    config: api.ContainerConfig
+    config: criapi.ContainerConfig
     image_ref: str
     stop_signal: str
     created_at: int
@@ -67,10 +66,10 @@ class ContainerRecord:
     reason: str = ""
 
     @property
-    def state(self) -> api.ContainerState:
+    def state(self) -> criapi.ContainerState:
         if self.finished_at:
-            return api.ContainerState.EXITED
-        return api.ContainerState.RUNNING if self.started_at else api.ContainerState.CREATED
+            return criapi.ContainerState.EXITED
+        return criapi.ContainerState.RUNNING if self.started_at else criapi.ContainerState.CREATED
 
 
 class Records:
@@ -163,7 +162,7 @@ class Records:
         record.message = message
         record.reason = reason(record)
 
-    def user(self, id: str) -> api.ContainerUser | None:
+    def user(self, id: str) -> criapi.ContainerUser | None:
         """Return the identity that a container started with, or None if its monitor has recorded no valid one."""
         try:
             line = (self.container_directory(id) / "user").read_text()
@@ -172,7 +171,7 @@ class Records:
             return None
         if not line.endswith("\n") or not all(0 <= number < 1 << 31 for number in (uid, gid, *groups)):
             return None
-        return api.ContainerUser(uid, gid, tuple(groups))
+        return criapi.ContainerUser(uid, gid, tuple(groups))
 
     def write_exit(self, record: ContainerRecord, code: int, finished_at: int, message: str) -> None:
         """Write the ``exit`` file of a container in place of its monitor, which has ended."""
@@ -217,20 +216,20 @@ def _sync_all(paths: set[Path]) -> None:
 
 def _decode_sandbox(data: dict[str, Any]) -> Sandbox:
     config = data["config"]
-    config["metadata"] = api.PodSandboxMetadata(**config["metadata"])
-    config["dns_config"] = api.DNSConfig(**config["dns_config"])
-    config["port_mappings"] = [api.PortMapping(**entry) for entry in config["port_mappings"]]
+    config["metadata"] = criapi.PodSandboxMetadata(**config["metadata"])
+    config["dns_config"] = criapi.DNSConfig(**config["dns_config"])
+    config["port_mappings"] = [criapi.PortMapping(**entry) for entry in config["port_mappings"]]
     for name in ("network", "pid", "ipc"):
-        config[name] = api.NamespaceMode(config[name])
-    return Sandbox(**{**data, "config": api.PodSandboxConfig(**config)})
+        config[name] = criapi.NamespaceMode(config[name])
+    return Sandbox(**{**data, "config": criapi.PodSandboxConfig(**config)})
 
 
 def _decode_container(data: dict[str, Any]) -> ContainerRecord:
     config = data["config"]
-    config["metadata"] = api.ContainerMetadata(**config["metadata"])
-    config["mounts"] = [api.Mount(**entry) for entry in config["mounts"]]
-    config["devices"] = [api.Device(**entry) for entry in config.get("devices") or ()]
+    config["metadata"] = criapi.ContainerMetadata(**config["metadata"])
+    config["mounts"] = [criapi.Mount(**entry) for entry in config["mounts"]]
+    config["devices"] = [criapi.Device(**entry) for entry in config.get("devices") or ()]
     config["envs"] = [(name, value) for name, value in config["envs"]]
-    config["resources"] = api.LinuxResources(**config["resources"])
-    config["security"] = api.SecurityContext(**config["security"])
-    return ContainerRecord(**{**data, "config": api.ContainerConfig(**config)})
+    config["resources"] = criapi.LinuxResources(**config["resources"])
+    config["security"] = criapi.SecurityContext(**config["security"])
+    return ContainerRecord(**{**data, "config": criapi.ContainerConfig(**config)})

@@ -8,20 +8,21 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from minik8s.componentbase.linux import netns
-from minik8s.kubelet.cri import api, privileges
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet import criapi
+from minik8s.kubelet.cri import privileges
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.native import spec
 from minik8s.kubelet.cri.native.cgroups import describe_missing, detect, detect_delegated
 from minik8s.kubelet.cri.native.containers import Containers
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.session import Session, pipes
 from minik8s.kubelet.cri.portforward import connect
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
 
@@ -36,17 +37,17 @@ def open_native(
     pod_cidr: str = "",
     image_dir: str = "",
     hide: tuple[str, ...] = (),
-    log_limits: api.LogLimits | None = None,
+    log_limits: criapi.LogLimits | None = None,
     cni: Plugins | None = None,
 ) -> tuple["NativeRuntime", NativeImages]:
     mode = RuntimeMode()
     images = NativeImages(ImageStore(image_dir or default_store(root_dir)), mode)
-    node = NodeState.at(root_dir, mode, list(hide), log_limits or api.LogLimits())
+    node = NodeState.at(root_dir, mode, list(hide), log_limits or criapi.LogLimits())
     return NativeRuntime(node, images, pod_cidr, cni), images
 
 
 class NativeRuntime:
-    """An :class:`kubelet.cri.api.RuntimeService`; see the package's docstring for the processes behind it."""
+    """An :class:`kubelet.criapi.RuntimeService`; see the package's docstring for the processes behind it."""
 
     def __init__(self, node: NodeState, images: NativeImages, pod_cidr: str, cni: Plugins | None) -> None:
         self._node = node
@@ -114,10 +115,10 @@ class NativeRuntime:
             conditions["ImagesIntact"] = (False, loss)
         return conditions
 
-    async def features(self) -> api.RuntimeFeatures:
+    async def features(self) -> criapi.RuntimeFeatures:
         mode = self._node.mode.mode
         release = tuple(int(number) for number in re.findall(r"\d{1,9}", os.uname().release)[:2])
-        return api.RuntimeFeatures(
+        return criapi.RuntimeFeatures(
             recursive_read_only_mounts=mode != "plain" and release >= (5, 12),  # mount_setattr
             user_namespaces=mode == "root" and release >= (5, 19),  # overlayfs on idmapped layers
             unenforced_limits=() if mode == "root" else self._node.cgroups.unenforced_limits(),
@@ -131,12 +132,12 @@ class NativeRuntime:
         ready = {s.id for s in self._node.records.sandboxes.values() if self._sandboxes.is_ready(s)}
         await self._node.network.reconcile(ready)
 
-    def events(self) -> AsyncIterator[api.ContainerEvent]:
+    def events(self) -> AsyncIterator[criapi.ContainerEvent]:
         return self._node.events.subscribe()
 
     # Sandboxes
 
-    async def run_pod_sandbox(self, config: api.PodSandboxConfig) -> str:
+    async def run_pod_sandbox(self, config: criapi.PodSandboxConfig) -> str:
         return await self._sandboxes.run(config)
 
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:
@@ -149,10 +150,10 @@ class NativeRuntime:
             await self._containers.remove(record.id)
         await self._sandboxes.remove(pod_sandbox_id)
 
-    async def pod_sandbox_status(self, pod_sandbox_id: str) -> api.PodSandboxStatus:
+    async def pod_sandbox_status(self, pod_sandbox_id: str) -> criapi.PodSandboxStatus:
         return self._sandboxes.status(pod_sandbox_id)
 
-    async def list_pod_sandbox(self) -> list[api.PodSandbox]:
+    async def list_pod_sandbox(self) -> list[criapi.PodSandbox]:
         return self._sandboxes.all()
 
     def sandbox_record(self, pod_sandbox_id: str) -> Sandbox:
@@ -161,7 +162,7 @@ class NativeRuntime:
     # Containers
 
     async def create_container(
-        self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
+        self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
         if config.cdi_devices:  # most nodes have none
             from minik8s.kubelet.cri import cdi
@@ -178,13 +179,13 @@ class NativeRuntime:
     async def remove_container(self, container_id: str) -> None:
         await self._containers.remove(container_id)
 
-    async def list_containers(self) -> list[api.Container]:
+    async def list_containers(self) -> list[criapi.Container]:
         return self._containers.all()
 
-    async def container_status(self, container_id: str) -> api.ContainerStatus:
+    async def container_status(self, container_id: str) -> criapi.ContainerStatus:
         return self._containers.status(container_id)
 
-    async def update_container_resources(self, container_id: str, resources: api.LinuxResources) -> None:
+    async def update_container_resources(self, container_id: str, resources: criapi.LinuxResources) -> None:
         self._containers.update(container_id, resources)
 
     async def reopen_container_log(self, container_id: str) -> None:
@@ -197,9 +198,9 @@ class NativeRuntime:
     async def container_pid(self, container_id: str) -> int:
         """Return the pid of a container's main process; 0 if it is not running."""
         record = self._containers.get(container_id)
-        return record.pid if record.state is api.ContainerState.RUNNING else 0
+        return record.pid if record.state is criapi.ContainerState.RUNNING else 0
 
-    async def list_container_stats(self) -> list[api.ContainerStats]:
+    async def list_container_stats(self) -> list[criapi.ContainerStats]:
         return self._containers.stats()
 
     # Inside containers

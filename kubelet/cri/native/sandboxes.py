@@ -8,14 +8,15 @@ import os
 import secrets
 import time
 
-from minik8s.kubelet.cri import api, podfiles
-from minik8s.kubelet.cri.api import NamespaceMode, NotFound, RuntimeServiceError, SandboxState
+from minik8s.kubelet import criapi
+from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.cri.native import spec
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.records import Sandbox
 from minik8s.kubelet.cri.native.spawning import receive
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
+from minik8s.kubelet.criapi import NamespaceMode, NotFound, RuntimeServiceError, SandboxState
 
 logger = logging.getLogger(__name__)
 
@@ -46,13 +47,13 @@ class Sandboxes:
             and start_time(sandbox.pid) == sandbox.start_time
         )
 
-    async def run(self, config: api.PodSandboxConfig) -> str:
+    async def run(self, config: criapi.PodSandboxConfig) -> str:
         """Create a sandbox and return its id. On failure, everything that was set up is removed again."""
         pod_network = config.network is not NamespaceMode.NODE and self._node.network is not None
         if pod_network and self._node.network is not None and not self._node.network.ready[0]:
             raise RuntimeServiceError(f"the pod network is not ready: {self._node.network.ready[1]}")
         if not config.host_users and self._node.mode.mode != "root":
-            raise RuntimeServiceError(api.NO_USER_NAMESPACES)
+            raise RuntimeServiceError(criapi.NO_USER_NAMESPACES)
         sandbox_id = secrets.token_hex(32)
         parent = config.cgroup_parent.strip("/") or f"pod{config.metadata.uid or sandbox_id}"
         sandbox = Sandbox(
@@ -171,10 +172,10 @@ class Sandboxes:
         if self._node.cgroups.available and not any(s.cgroup == sandbox.cgroup for s in others):
             self._node.remove_cgroup(sandbox.cgroup)
 
-    def status(self, pod_sandbox_id: str) -> api.PodSandboxStatus:
+    def status(self, pod_sandbox_id: str) -> criapi.PodSandboxStatus:
         sandbox = self.get(pod_sandbox_id)
         listed = self._list_entry(sandbox)
-        return api.PodSandboxStatus(
+        return criapi.PodSandboxStatus(
             id=listed.id,
             metadata=listed.metadata,
             state=listed.state,
@@ -184,12 +185,12 @@ class Sandboxes:
             ips=sandbox.ip.split(",") if sandbox.ip else [],
         )
 
-    def all(self) -> list[api.PodSandbox]:
+    def all(self) -> list[criapi.PodSandbox]:
         return [self._list_entry(sandbox) for sandbox in self._node.records.sandboxes.values()]
 
-    def _list_entry(self, sandbox: Sandbox) -> api.PodSandbox:
+    def _list_entry(self, sandbox: Sandbox) -> criapi.PodSandbox:
         state = SandboxState.READY if self.is_ready(sandbox) else SandboxState.NOTREADY
         config = sandbox.config
-        return api.PodSandbox(
+        return criapi.PodSandbox(
             sandbox.id, config.metadata, state, sandbox.created_at, dict(config.labels), dict(config.annotations)
         )

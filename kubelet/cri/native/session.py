@@ -8,8 +8,8 @@ import termios
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 
-from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.native.spawning import resolve
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 _CHUNK = 65536
 _MAX_QUEUED = 64  # unread chunks at which reading pauses, which blocks the process
@@ -23,7 +23,7 @@ _MAY_BE_CUT = (
 
 
 class Session:
-    """An :class:`kubelet.cri.api.ExecSession` over file descriptors that it owns.
+    """An :class:`kubelet.criapi.ExecSession` over file descriptors that it owns.
 
     ``outputs`` maps streams 1 and 2 to descriptors to read, ``stdin`` is the one to write, and ``terminal`` is a PTY
     master to resize (-1: none). Each must be a distinct descriptor, even if they duplicate one master. With

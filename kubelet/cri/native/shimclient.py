@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.componentbase import wait
-from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.shim import wire
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 _TIMEOUT_SECONDS = 30.0
 _KILLED = 137  # the exit code after SIGKILL

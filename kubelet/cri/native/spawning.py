@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.kubelet.cri import shim
-from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.native import interpreter
 from minik8s.kubelet.cri.native.places import MARK
 from minik8s.kubelet.cri.shim import wire
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 _PACKAGE = Path(shim.__path__[0]).parent
 _BOOT = "import sys; sys.path.append(sys.argv[1]); from shim import spawner; spawner.main(3)"

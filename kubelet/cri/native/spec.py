@@ -40,9 +40,8 @@ from typing import Any
 
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import other_users
-from minik8s.kubelet import sysctls
-from minik8s.kubelet.cri import api
-from minik8s.kubelet.cri.api import NamespaceMode, RuntimeServiceError
+from minik8s.kubelet import criapi, sysctls
+from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.seccomp import ProfileError, compile_profile
 from minik8s.kubelet.cri.native.seccompdefault import default_profile
@@ -50,7 +49,7 @@ from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.shim import users
 from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
-from minik8s.kubelet.images.store import ImageFiles
+from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SHM_SIZE = 64 << 20  # Docker's and containerd's default
@@ -128,7 +127,7 @@ def _default_filter(capabilities: int) -> bytes:
     return compile_profile(default_profile(), os.uname().machine, capabilities)
 
 
-def seccomp_filter(security: api.SecurityContext, capabilities: int) -> bytes:
+def seccomp_filter(security: criapi.SecurityContext, capabilities: int) -> bytes:
     """Compile the container's seccomp profile to BPF; empty for unconfined and privileged containers."""
     profile = security.seccomp_profile
     if security.privileged or profile in ("", "unconfined"):
@@ -142,7 +141,7 @@ def seccomp_filter(security: api.SecurityContext, capabilities: int) -> bytes:
         raise RuntimeServiceError(f"seccomp profile {profile!r}: {error}") from error
 
 
-def command(config: api.ContainerConfig, image: ImageFiles) -> list[str]:
+def command(config: criapi.ContainerConfig, image: ImageFiles) -> list[str]:
     """Return the container's argv: ``command`` replaces the image's entrypoint and cmd, and ``args`` alone replaces
     cmd.
     """
@@ -156,7 +155,7 @@ def command(config: api.ContainerConfig, image: ImageFiles) -> list[str]:
     return arguments
 
 
-def environment(config: api.ContainerConfig, image: ImageFiles, hostname: str) -> list[str]:
+def environment(config: criapi.ContainerConfig, image: ImageFiles, hostname: str) -> list[str]:
     """Return the container's ``NAME=value`` entries: the defaults, overridden by the image's, then the container's."""
     values = {"PATH": DEFAULT_PATH, "HOSTNAME": hostname or os.uname().nodename}
     for entry in image.env:
@@ -174,7 +173,7 @@ def _clean(path: str) -> str:
 
 
 def _mounts(
-    config: api.ContainerConfig, image: ImageFiles, pod_files: dict[str, str]
+    config: criapi.ContainerConfig, image: ImageFiles, pod_files: dict[str, str]
 ) -> tuple[list[tuple[str, str, bool, str, str]], list[str]]:
     """Return the launch spec's ``mounts`` and ``anonymous``. Raises RuntimeServiceError for a target in /proc."""
     mounted = {_clean(mount.container_path) for mount in config.mounts}
@@ -194,7 +193,9 @@ def _mounts(
     return mounts, anonymous
 
 
-def _image_mounts(config: api.ContainerConfig, volumes: dict[str, ImageFiles]) -> dict[str, tuple[str, list[str], str]]:
+def _image_mounts(
+    config: criapi.ContainerConfig, volumes: dict[str, ImageFiles]
+) -> dict[str, tuple[str, list[str], str]]:
     images = {}
     for mount in config.mounts:
         if mount.image:
@@ -203,7 +204,7 @@ def _image_mounts(config: api.ContainerConfig, volumes: dict[str, ImageFiles]) -
     return images
 
 
-def _capabilities(security: api.SecurityContext, devices_limited: bool) -> int:
+def _capabilities(security: criapi.SecurityContext, devices_limited: bool) -> int:
     try:
         capabilities = capability_mask(security.add_capabilities, security.drop_capabilities)
     except ValueError as error:
@@ -215,7 +216,7 @@ def _capabilities(security: api.SecurityContext, devices_limited: bool) -> int:
     return capabilities
 
 
-def _identity(security: api.SecurityContext, image: ImageFiles, mode: str) -> dict[str, Any]:
+def _identity(security: criapi.SecurityContext, image: ImageFiles, mode: str) -> dict[str, Any]:
     """Return the launch spec's keys for the user and groups."""
     user = security.run_as_username or image.user
     if security.run_as_user is not None:
@@ -241,7 +242,7 @@ def container_spec(
     devices_limited: bool,
     pod_files: dict[str, str],
     hide: list[str],
-    log_limits: api.LogLimits,
+    log_limits: criapi.LogLimits,
     target: int = 0,
 ) -> dict[str, Any]:
     """Build a container's launch spec; the module's docstring lists the keys.

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.cri.api import LogLimits
     from minik8s.kubelet.cri.remote.images import RemoteImages
     from minik8s.kubelet.cri.remote.runtime import RemoteRuntime
+    from minik8s.kubelet.criapi import LogLimits
 
 
 def open_remote(

@@ -14,11 +14,11 @@ import orjson
 
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs
-from minik8s.kubelet.cri.api import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.remote import messages
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
+from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import folder, hostimage
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
@@ -32,7 +32,7 @@ _LIST_UPDATE_SECONDS = 30.0
 
 
 class RemoteImages:
-    """The :class:`kubelet.cri.api.ImageService` of a CRI runtime.
+    """The :class:`kubelet.criapi.ImageService` of a CRI runtime.
 
     Temporary archives go in the existing directory ``scratch``.
     """

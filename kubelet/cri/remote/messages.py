@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from minik8s.kubelet.cri import api
+from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 
@@ -20,8 +20,8 @@ def _without_internal_keys(texts: Mapping[str, str]) -> dict[str, str]:
     return {key: value for key, value in texts.items() if key not in (NODE, SANDBOX, STOP_SIGNAL, NETWORK)}
 
 
-def namespaces(sandbox: api.PodSandboxConfig, target: str = "") -> Any:
-    pid = api.NamespaceMode.TARGET if target else sandbox.pid
+def namespaces(sandbox: criapi.PodSandboxConfig, target: str = "") -> Any:
+    pid = criapi.NamespaceMode.TARGET if target else sandbox.pid
     return pb.NamespaceOption(
         network=sandbox.network.value,
         pid=pid.value,
@@ -30,7 +30,7 @@ def namespaces(sandbox: api.PodSandboxConfig, target: str = "") -> Any:
     )
 
 
-def sandbox_config(config: api.PodSandboxConfig, node: str, cgroup_parent: str, network: str) -> Any:
+def sandbox_config(config: criapi.PodSandboxConfig, node: str, cgroup_parent: str, network: str) -> Any:
     """Build a ``PodSandboxConfig`` message, labelled with its ``node`` and annotated with the ``network`` socket."""
     metadata = config.metadata
     dns = config.dns_config
@@ -38,7 +38,7 @@ def sandbox_config(config: api.PodSandboxConfig, node: str, cgroup_parent: str, 
         metadata=pb.PodSandboxMetadata(
             name=metadata.name, uid=metadata.uid, namespace=metadata.namespace, attempt=metadata.attempt
         ),
-        hostname="" if config.network is api.NamespaceMode.NODE else config.hostname,  # the host's name applies
+        hostname="" if config.network is criapi.NamespaceMode.NODE else config.hostname,  # the host's name applies
         log_directory=config.log_directory,
         dns_config=pb.DNSConfig(servers=dns.servers, searches=dns.searches, options=dns.options),
         port_mappings=[
@@ -64,7 +64,7 @@ def sandbox_config(config: api.PodSandboxConfig, node: str, cgroup_parent: str, 
     )
 
 
-def resources(limits: api.LinuxResources) -> Any:
+def resources(limits: criapi.LinuxResources) -> Any:
     return pb.LinuxContainerResources(
         cpu_period=limits.cpu_period if limits.cpu_quota else 0,
         cpu_quota=limits.cpu_quota,
@@ -77,7 +77,7 @@ def resources(limits: api.LinuxResources) -> Any:
     )
 
 
-def mount(config: api.Mount) -> Any:
+def mount(config: criapi.Mount) -> Any:
     return pb.Mount(
         container_path=config.container_path,
         host_path=config.host_path,
@@ -100,7 +100,7 @@ def profile(text: str) -> Any:
     return pb.SecurityProfile(profile_type=pb.SecurityProfile.Unconfined)
 
 
-def security_context(security: api.SecurityContext, namespace_options: Any, image_user: str) -> Any:
+def security_context(security: criapi.SecurityContext, namespace_options: Any, image_user: str) -> Any:
     """Build a ``LinuxContainerSecurityContext``.
 
     ``image_user`` is the fallback user, since CRI rejects a group without a user.
@@ -163,7 +163,7 @@ def uses_systemd_cgroups(config: Mapping[str, Any]) -> bool:
 
 
 def container_config(
-    config: api.ContainerConfig, sandbox_id: str, sandbox: api.PodSandboxConfig, node: str, image: api.Image
+    config: criapi.ContainerConfig, sandbox_id: str, sandbox: criapi.PodSandboxConfig, node: str, image: criapi.Image
 ) -> Any:
     """Build a ``ContainerConfig`` message, labelled with its node and sandbox."""
     annotations = config.annotations | ({STOP_SIGNAL: config.stop_signal} if config.stop_signal else {})
@@ -200,43 +200,43 @@ def _sandbox_fields(message: Any) -> dict[str, Any]:
     metadata = message.metadata
     return {
         "id": message.id,
-        "metadata": api.PodSandboxMetadata(metadata.name, metadata.uid, metadata.namespace, metadata.attempt),
-        "state": api.SandboxState(pb.PodSandboxState.Name(message.state)),
+        "metadata": criapi.PodSandboxMetadata(metadata.name, metadata.uid, metadata.namespace, metadata.attempt),
+        "state": criapi.SandboxState(pb.PodSandboxState.Name(message.state)),
         "created_at": message.created_at,
         "labels": _without_internal_keys(message.labels),
         "annotations": _without_internal_keys(message.annotations),
     }
 
 
-def sandbox(message: Any) -> api.PodSandbox:
-    return api.PodSandbox(**_sandbox_fields(message))
+def sandbox(message: Any) -> criapi.PodSandbox:
+    return criapi.PodSandbox(**_sandbox_fields(message))
 
 
-def sandbox_status(message: Any) -> api.PodSandboxStatus:
+def sandbox_status(message: Any) -> criapi.PodSandboxStatus:
     ips = [message.network.ip, *(extra.ip for extra in message.network.additional_ips)]
-    return api.PodSandboxStatus(**_sandbox_fields(message), ips=[ip for ip in ips if ip])
+    return criapi.PodSandboxStatus(**_sandbox_fields(message), ips=[ip for ip in ips if ip])
 
 
 def _container_fields(message: Any) -> dict[str, Any]:
     return {
         "id": message.id,
         "pod_sandbox_id": message.labels.get(SANDBOX, ""),
-        "metadata": api.ContainerMetadata(message.metadata.name, message.metadata.attempt),
+        "metadata": criapi.ContainerMetadata(message.metadata.name, message.metadata.attempt),
         "image": message.image.image,
         "image_ref": message.image_ref,
-        "state": api.ContainerState(pb.ContainerState.Name(message.state)),
+        "state": criapi.ContainerState(pb.ContainerState.Name(message.state)),
         "created_at": message.created_at,
         "labels": _without_internal_keys(message.labels),
         "annotations": _without_internal_keys(message.annotations),
     }
 
 
-def container(message: Any) -> api.Container:
-    return api.Container(**_container_fields(message))
+def container(message: Any) -> criapi.Container:
+    return criapi.Container(**_container_fields(message))
 
 
-def container_status(message: Any) -> api.ContainerStatus:
-    return api.ContainerStatus(
+def container_status(message: Any) -> criapi.ContainerStatus:
+    return criapi.ContainerStatus(
         **_container_fields(message),
         # For a short-lived container, containerd may record a start time after the finish time.
         started_at=min(message.started_at, message.finished_at or message.started_at),
@@ -246,7 +246,7 @@ def container_status(message: Any) -> api.ContainerStatus:
         message=message.message,
         log_path=message.log_path,
         mounts=[
-            api.Mount(
+            criapi.Mount(
                 mount.container_path,
                 mount.host_path,
                 mount.readonly,
@@ -258,14 +258,14 @@ def container_status(message: Any) -> api.ContainerStatus:
     )
 
 
-def _user(message: Any) -> api.ContainerUser | None:
+def _user(message: Any) -> criapi.ContainerUser | None:
     if not message.HasField("linux"):  # containerd reports it since 2.0
         return None
-    return api.ContainerUser(message.linux.uid, message.linux.gid, tuple(message.linux.supplemental_groups))
+    return criapi.ContainerUser(message.linux.uid, message.linux.gid, tuple(message.linux.supplemental_groups))
 
 
-def stats(message: Any) -> api.ContainerStats:
-    return api.ContainerStats(
+def stats(message: Any) -> criapi.ContainerStats:
+    return criapi.ContainerStats(
         message.attributes.id,
         message.attributes.metadata.name,
         message.cpu.timestamp,
@@ -276,8 +276,8 @@ def stats(message: Any) -> api.ContainerStats:
     )
 
 
-def image(message: Any) -> api.Image:
+def image(message: Any) -> criapi.Image:
     user = str(message.uid.value) if message.HasField("uid") else message.username
-    return api.Image(
+    return criapi.Image(
         message.id, list(message.repo_tags), list(message.repo_digests), message.size, user, message.pinned
     )

@@ -18,7 +18,7 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
-from minik8s.kubelet.cri.api import PortMapping, RuntimeServiceError
+from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork
 

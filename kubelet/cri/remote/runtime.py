@@ -15,9 +15,8 @@ import orjson
 from minik8s.componentbase import wait
 from minik8s.componentbase.linux import cgroups, syscalls
 from minik8s.componentbase.linux.privileges import other_users
-from minik8s.kubelet import sysctls
-from minik8s.kubelet.cri import api, cdi
-from minik8s.kubelet.cri.api import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
+from minik8s.kubelet import criapi, sysctls
+from minik8s.kubelet.cri import cdi
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
@@ -30,13 +29,14 @@ from minik8s.kubelet.cri.remote.logs import LogRotation
 from minik8s.kubelet.cri.remote.network import RemoteNetwork
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
+from minik8s.kubelet.criapi import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import hostimage
 
 _REQUEST_TIMEOUT = 120.0  # seconds, added to a call's own timeout
 
 
 class RemoteRuntime:
-    """The :class:`kubelet.cri.api.RuntimeService` of a remote CRI runtime.
+    """The :class:`kubelet.criapi.RuntimeService` of a remote CRI runtime.
 
     ``node`` labels its containers and names its cgroups.
     """
@@ -49,7 +49,7 @@ class RemoteRuntime:
         *,
         node: str,
         pod_cidr: str,
-        log_limits: api.LogLimits | None = None,
+        log_limits: criapi.LogLimits | None = None,
         hide: tuple[str, ...] = (),
     ) -> None:
         self._connection = connection
@@ -68,11 +68,11 @@ class RemoteRuntime:
         self._cgroup_root = f"{unit}/{self._cgroups.root}"
         self._systemd = False
         self._version = ("", "")
-        self._features = api.RuntimeFeatures()
+        self._features = criapi.RuntimeFeatures()
         self._hide = hide
         self._pins = Pins(connection.endpoint)
         self._events = EventHub()
-        self._logs = LogRotation(connection, self._node, log_limits or api.LogLimits())
+        self._logs = LogRotation(connection, self._node, log_limits or criapi.LogLimits())
         self._tasks: list[asyncio.Task[None]] = []
 
     # The runtime itself
@@ -89,7 +89,7 @@ class RemoteRuntime:
         self._moves_sandboxes = not self._uses_our_plugin and _is_other_network_namespace(runtime_namespace)
         self._supports_cdi = _supports_cdi(*self._version, status.info.get("config", ""))
         default = next((h.features for h in status.runtime_handlers if not h.name), pb.RuntimeHandlerFeatures())
-        self._features = api.RuntimeFeatures(
+        self._features = criapi.RuntimeFeatures(
             recursive_read_only_mounts=default.recursive_read_only_mounts,
             supplemental_groups_policy=status.features.supplemental_groups_policy,
             unenforced_limits=self._cgroups.unenforced_limits() if other_users() else (),
@@ -128,7 +128,7 @@ class RemoteRuntime:
     async def version(self) -> tuple[str, str]:
         return self._version
 
-    async def features(self) -> api.RuntimeFeatures:
+    async def features(self) -> criapi.RuntimeFeatures:
         return self._features
 
     async def status(self) -> dict[str, tuple[bool, str]]:
@@ -150,7 +150,7 @@ class RemoteRuntime:
             pb.UpdateRuntimeConfigRequest(runtime_config=pb.RuntimeConfig(network_config=network))
         )
 
-    def events(self) -> AsyncIterator[api.ContainerEvent]:
+    def events(self) -> AsyncIterator[criapi.ContainerEvent]:
         return self._events.subscribe()
 
     async def _list_states(self) -> Seen:
@@ -159,14 +159,14 @@ class RemoteRuntime:
         return states | {c.id: (c.pod_sandbox_id, c.state.value) for c in containers}
 
     async def _ready_sandbox_ids(self) -> set[str]:
-        return {s.id for s in await self.list_pod_sandbox() if s.state is api.SandboxState.READY}
+        return {s.id for s in await self.list_pod_sandbox() if s.state is criapi.SandboxState.READY}
 
     # Sandboxes
 
-    async def run_pod_sandbox(self, config: api.PodSandboxConfig) -> str:
+    async def run_pod_sandbox(self, config: criapi.PodSandboxConfig) -> str:
         """Create the pod's cgroup and sandbox, and move it to our pod network if other plugins have attached it."""
         if not config.host_users:
-            raise RuntimeServiceError(api.NO_USER_NAMESPACES)
+            raise RuntimeServiceError(criapi.NO_USER_NAMESPACES)
         private_namespaces = [
             kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE
         ]
@@ -212,7 +212,7 @@ class RemoteRuntime:
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
         return f"/proc/{orjson.loads(response.info['info'])['pid']}/ns/net"
 
-    def _sandbox_config(self, config: api.PodSandboxConfig) -> Any:
+    def _sandbox_config(self, config: criapi.PodSandboxConfig) -> Any:
         # A slice of our own would stay active after the last pod.
         parent = "system.slice" if self._systemd else f"{self._cgroup_root}/{self._cgroup(config.metadata.uid)}"
         return messages.sandbox_config(config, self._node, parent, self._network.socket)
@@ -250,7 +250,7 @@ class RemoteRuntime:
         with contextlib.suppress(NotFound):
             await self._connection.call(request, seconds + _REQUEST_TIMEOUT)
 
-    async def pod_sandbox_status(self, pod_sandbox_id: str) -> api.PodSandboxStatus:
+    async def pod_sandbox_status(self, pod_sandbox_id: str) -> criapi.PodSandboxStatus:
         response = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id))
         self._check_owner(response.status)
         status = messages.sandbox_status(response.status)
@@ -263,7 +263,7 @@ class RemoteRuntime:
         if status.labels.get(messages.NODE) != self._node:
             raise NotFound(f"{status.id} is not of this node")
 
-    async def list_pod_sandbox(self) -> list[api.PodSandbox]:
+    async def list_pod_sandbox(self) -> list[criapi.PodSandbox]:
         response = await self._connection.call(
             pb.ListPodSandboxRequest(filter=pb.PodSandboxFilter(label_selector=self._node_labels))
         )
@@ -272,7 +272,7 @@ class RemoteRuntime:
     # Containers
 
     async def create_container(
-        self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
+        self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
         """Create a container with its CDI devices, pinned subPaths and any host programs that its image needs."""
         image = await self._images.image_status(config.image)
@@ -293,7 +293,7 @@ class RemoteRuntime:
             recursive = self._features.recursive_read_only_mounts
             program_mounts = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)
 
-        async def create(mounts: list[api.Mount]) -> str:
+        async def create(mounts: list[criapi.Mount]) -> str:
             final_config = replace(config, mounts=[*program_mounts, *mounts])
             request = pb.CreateContainerRequest(
                 pod_sandbox_id=pod_sandbox_id,
@@ -363,18 +363,18 @@ class RemoteRuntime:
         await self._call_ignoring_not_found(pb.RemoveContainerRequest(container_id=container_id))
         await self._pins.release(container_id)
 
-    async def list_containers(self) -> list[api.Container]:
+    async def list_containers(self) -> list[criapi.Container]:
         response = await self._connection.call(
             pb.ListContainersRequest(filter=pb.ContainerFilter(label_selector=self._node_labels))
         )
         return [messages.container(item) for item in response.containers]
 
-    async def container_status(self, container_id: str) -> api.ContainerStatus:
+    async def container_status(self, container_id: str) -> criapi.ContainerStatus:
         response = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id))
         self._check_owner(response.status)
         return messages.container_status(response.status)
 
-    async def update_container_resources(self, container_id: str, resources: api.LinuxResources) -> None:
+    async def update_container_resources(self, container_id: str, resources: criapi.LinuxResources) -> None:
         request = pb.UpdateContainerResourcesRequest(container_id=container_id, linux=messages.resources(resources))
         await self._connection.call(request)
 
@@ -425,7 +425,7 @@ class RemoteRuntime:
         layers = [stats.writable_layer for stats in (await self._connection.call(request)).stats]
         return sum(layer.inodes_used.value if inodes else layer.used_bytes.value for layer in layers)
 
-    async def list_container_stats(self) -> list[api.ContainerStats]:
+    async def list_container_stats(self) -> list[criapi.ContainerStats]:
         request = pb.ListContainerStatsRequest(filter=pb.ContainerStatsFilter(label_selector=self._node_labels))
         return [messages.stats(stats) for stats in (await self._connection.call(request)).stats]
 

@@ -1,4 +1,4 @@
-"""Runs exec and attach through a CRI runtime's streaming server, as a :class:`kubelet.cri.api.ExecSession`.
+"""Runs exec and attach through a CRI runtime's streaming server, as a :class:`kubelet.criapi.ExecSession`.
 
 The runtime answers ``Exec`` with a single-use URL that upgrades to SPDY/3.1. That connection carries the same
 streams that kubectl uses: error, stdin, stdout, stderr and resize.
@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 import orjson
 
 from minik8s.componentbase.net import httpstream, relay
-from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.remote.connection import Connection
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 
 _PROTOCOL = "v4.channel.k8s.io"  # the first version whose error stream carries the exit code

@@ -8,7 +8,7 @@ from typing import Any
 
 from minik8s.apimachinery import quantity
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
-from minik8s.kubelet.cri.api import PodSandboxConfig, RuntimeServiceError
+from minik8s.kubelet.criapi import PodSandboxConfig, RuntimeServiceError
 from minik8s.kubelet.network import hostports
 from minik8s.kubelet.network.cni.attachment import Attachment, load
 from minik8s.kubelet.network.cni.configuration import Configuration, find

@@ -11,7 +11,7 @@ import socket
 from pathlib import Path
 
 from minik8s.kubelet import _unixsocket
-from minik8s.kubelet.cri.api import ImageService, RuntimeService
+from minik8s.kubelet.criapi import ImageService, RuntimeService
 
 log = logging.getLogger(__name__)
 

@@ -8,14 +8,14 @@ from dataclasses import asdict
 from typing import Any
 
 from minik8s.etcd_raft.grpc.status import Code, RpcError
-from minik8s.kubelet.cri import api
+from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.remote import messages as outgoing
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 
 # --- messages to dataclasses ---
 
 
-def sandbox_config(message: pb.PodSandboxConfig) -> api.PodSandboxConfig:
+def sandbox_config(message: pb.PodSandboxConfig) -> criapi.PodSandboxConfig:
     """Convert a sandbox's configuration. Raises RpcError for one that the native runtime cannot follow."""
     metadata = message.metadata
     if not (metadata.name and metadata.namespace and metadata.uid):
@@ -27,13 +27,13 @@ def sandbox_config(message: pb.PodSandboxConfig) -> api.PodSandboxConfig:
     if namespaces.HasField("userns_options") and namespaces.userns_options.mode != pb.NODE:
         raise RpcError(Code.UNIMPLEMENTED, "the native runtime chooses id mappings itself: use hostUsers: false")
     dns = message.dns_config
-    return api.PodSandboxConfig(
-        api.PodSandboxMetadata(metadata.name, metadata.uid, metadata.namespace, metadata.attempt),
+    return criapi.PodSandboxConfig(
+        criapi.PodSandboxMetadata(metadata.name, metadata.uid, metadata.namespace, metadata.attempt),
         hostname=message.hostname or os.uname().nodename,
         log_directory=message.log_directory,
-        dns_config=api.DNSConfig(list(dns.servers), list(dns.searches), list(dns.options)),
+        dns_config=criapi.DNSConfig(list(dns.servers), list(dns.searches), list(dns.options)),
         port_mappings=[
-            api.PortMapping(port.container_port, port.host_port, pb.Protocol.Name(port.protocol), port.host_ip)
+            criapi.PortMapping(port.container_port, port.host_port, pb.Protocol.Name(port.protocol), port.host_ip)
             for port in message.port_mappings
             if port.host_port
         ],
@@ -48,24 +48,24 @@ def sandbox_config(message: pb.PodSandboxConfig) -> api.PodSandboxConfig:
     )
 
 
-def _mode(mode: int) -> api.NamespaceMode:
-    return api.NamespaceMode(pb.NamespaceMode.Name(mode))
+def _mode(mode: int) -> criapi.NamespaceMode:
+    return criapi.NamespaceMode(pb.NamespaceMode.Name(mode))
 
 
-def container_config(message: pb.ContainerConfig) -> api.ContainerConfig:
+def container_config(message: pb.ContainerConfig) -> criapi.ContainerConfig:
     """Convert a container's configuration. Raises RpcError for one that the native runtime cannot follow."""
     if not (message.metadata.name and message.image.image):
         raise RpcError(Code.INVALID_ARGUMENT, "a container must have a name and an image")
     namespaces = message.linux.security_context.namespace_options
-    return api.ContainerConfig(
-        api.ContainerMetadata(message.metadata.name, message.metadata.attempt),
+    return criapi.ContainerConfig(
+        criapi.ContainerMetadata(message.metadata.name, message.metadata.attempt),
         message.image.image,
         command=list(message.command),
         args=list(message.args),
         working_dir=message.working_dir,
         envs=[(entry.key, entry.value.decode(errors="replace")) for entry in message.envs],
         mounts=[_mount(mount) for mount in message.mounts],
-        devices=[api.Device(each.container_path, each.host_path, each.permissions) for each in message.devices],
+        devices=[criapi.Device(each.container_path, each.host_path, each.permissions) for each in message.devices],
         cdi_devices=[device.name for device in message.CDI_devices],
         labels=dict(message.labels),
         annotations=dict(message.annotations),
@@ -79,11 +79,11 @@ def container_config(message: pb.ContainerConfig) -> api.ContainerConfig:
     )
 
 
-def _mount(message: pb.Mount) -> api.Mount:
+def _mount(message: pb.Mount) -> criapi.Mount:
     is_private = message.propagation == pb.PROPAGATION_PRIVATE
     if message.recursive_read_only and not (message.readonly and is_private):
         raise RpcError(Code.INVALID_ARGUMENT, "a recursive read-only mount must be read-only and private")
-    return api.Mount(
+    return criapi.Mount(
         message.container_path,
         message.host_path,
         message.readonly,
@@ -94,8 +94,8 @@ def _mount(message: pb.Mount) -> api.Mount:
     )
 
 
-def resources(message: pb.LinuxContainerResources) -> api.LinuxResources:
-    return api.LinuxResources(
+def resources(message: pb.LinuxContainerResources) -> criapi.LinuxResources:
+    return criapi.LinuxResources(
         cpu_period=message.cpu_period,
         cpu_quota=message.cpu_quota,
         cpu_shares=message.cpu_shares,
@@ -106,14 +106,14 @@ def resources(message: pb.LinuxContainerResources) -> api.LinuxResources:
     )
 
 
-def _security(message: pb.LinuxContainerSecurityContext) -> api.SecurityContext:
+def _security(message: pb.LinuxContainerSecurityContext) -> criapi.SecurityContext:
     has_user = message.HasField("run_as_user")
     has_group = message.HasField("run_as_group")
     if has_group and not (has_user or message.run_as_username):
         raise RpcError(Code.INVALID_ARGUMENT, "run_as_group needs run_as_user or run_as_username")
     if message.apparmor.profile_type == pb.SecurityProfile.Localhost:
         raise RpcError(Code.UNIMPLEMENTED, "the native runtime does not apply AppArmor profiles")
-    return api.SecurityContext(
+    return criapi.SecurityContext(
         privileged=message.privileged,
         run_as_user=message.run_as_user.value if has_user else None,
         run_as_group=message.run_as_group.value if has_group else None,
@@ -152,7 +152,7 @@ def login(message: pb.AuthConfig) -> dict[str, str] | None:
 # --- dataclasses to messages ---
 
 
-def _common_fields(listed: api.PodSandbox | api.Container) -> dict[str, Any]:
+def _common_fields(listed: criapi.PodSandbox | criapi.Container) -> dict[str, Any]:
     return {
         "id": listed.id,
         "metadata": asdict(listed.metadata),
@@ -163,11 +163,11 @@ def _common_fields(listed: api.PodSandbox | api.Container) -> dict[str, Any]:
     }
 
 
-def sandbox(listed: api.PodSandbox) -> pb.PodSandbox:
+def sandbox(listed: criapi.PodSandbox) -> pb.PodSandbox:
     return pb.PodSandbox(**_common_fields(listed))
 
 
-def sandbox_status(status: api.PodSandboxStatus, config: api.PodSandboxConfig) -> pb.PodSandboxStatus:
+def sandbox_status(status: criapi.PodSandboxStatus, config: criapi.PodSandboxConfig) -> pb.PodSandboxStatus:
     first, *others = status.ips or [""]
     return pb.PodSandboxStatus(
         **_common_fields(status),
@@ -176,16 +176,16 @@ def sandbox_status(status: api.PodSandboxStatus, config: api.PodSandboxConfig) -
     )
 
 
-def _container_fields(listed: api.Container) -> dict[str, Any]:
+def _container_fields(listed: criapi.Container) -> dict[str, Any]:
     image = pb.ImageSpec(image=listed.image, user_specified_image=listed.image)
     return {**_common_fields(listed), "image": image, "image_ref": listed.image_ref, "image_id": listed.image_ref}
 
 
-def container(listed: api.Container) -> pb.Container:
+def container(listed: criapi.Container) -> pb.Container:
     return pb.Container(**_container_fields(listed), pod_sandbox_id=listed.pod_sandbox_id)
 
 
-def container_status(status: api.ContainerStatus, config: api.ContainerConfig) -> pb.ContainerStatus:
+def container_status(status: criapi.ContainerStatus, config: criapi.ContainerConfig) -> pb.ContainerStatus:
     return pb.ContainerStatus(
         **_container_fields(status),
         started_at=status.started_at,
@@ -200,7 +200,7 @@ def container_status(status: api.ContainerStatus, config: api.ContainerConfig) -
     )
 
 
-def stats(usage: api.ContainerStats, listed: api.Container, layer: pb.FilesystemUsage) -> pb.ContainerStats:
+def stats(usage: criapi.ContainerStats, listed: criapi.Container, layer: pb.FilesystemUsage) -> pb.ContainerStats:
     return pb.ContainerStats(
         attributes=pb.ContainerAttributes(
             id=listed.id, metadata=asdict(listed.metadata), labels=listed.labels, annotations=listed.annotations
@@ -218,7 +218,7 @@ def stats(usage: api.ContainerStats, listed: api.Container, layer: pb.Filesystem
     )
 
 
-def image(stored: api.Image) -> pb.Image:
+def image(stored: criapi.Image) -> pb.Image:
     user = stored.user.partition(":")[0]
     is_uid = user.isascii() and user.isdigit()
     return pb.Image(

@@ -19,7 +19,7 @@ from google.protobuf.message import DecodeError
 from minik8s.componentbase.process import first_failure
 from minik8s.etcd_raft.grpc.server import Server, ServerConnection, ServerStream, Unary
 from minik8s.etcd_raft.grpc.status import Code, RpcError
-from minik8s.kubelet.cri import api
+from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.native.runtime import NativeRuntime
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
@@ -29,11 +29,11 @@ from minik8s.kubelet.server.criserver.streaming import StreamingServer
 from minik8s.kubelet.stats import du
 from minik8s.kubelet.streaming.remotecommand import StreamOptions
 
-_Listed = TypeVar("_Listed", api.PodSandbox, api.Container)
+_Listed = TypeVar("_Listed", criapi.PodSandbox, criapi.Container)
 _MAX_MESSAGE = 16 << 20  # as upstream's clients
 
 
-async def run(listener: socket.socket, runtime: api.RuntimeService, images: api.ImageService) -> None:
+async def run(listener: socket.socket, runtime: criapi.RuntimeService, images: criapi.ImageService) -> None:
     """Serve the connections of a listening Unix socket until cancelled."""
     assert isinstance(runtime, NativeRuntime)
     streaming = StreamingServer()
@@ -70,9 +70,9 @@ async def _call(method: Callable[[Any], Awaitable[Any]], request_type: Any, data
         response = await asyncio.shield(method(request_type.FromString(data)))
     except DecodeError as error:
         raise RpcError(Code.INVALID_ARGUMENT, str(error)) from None
-    except (api.NotFound, api.ImageNotFound) as error:
+    except (criapi.NotFound, criapi.ImageNotFound) as error:
         raise RpcError(Code.NOT_FOUND, str(error)) from None
-    except api.RuntimeServiceError as error:
+    except criapi.RuntimeServiceError as error:
         raise RpcError(Code.UNKNOWN, str(error)) from None
     except TimeoutError as error:
         raise RpcError(Code.DEADLINE_EXCEEDED, str(error)) from None
@@ -85,11 +85,11 @@ def _by_prefix(listed: Iterable[_Listed], prefix: str, noun: str) -> _Listed:
     if len(found) > 1:
         raise RpcError(Code.INVALID_ARGUMENT, f"{len(found)} ids start with {prefix!r}: give more of the {noun}'s id")
     if not found:
-        raise api.NotFound(f"{noun} {prefix!r} not found")
+        raise criapi.NotFound(f"{noun} {prefix!r} not found")
     return found[0]
 
 
-def _matches(listed: api.PodSandbox | api.Container, prefix: str, labels: Mapping[str, str]) -> bool:
+def _matches(listed: criapi.PodSandbox | criapi.Container, prefix: str, labels: Mapping[str, str]) -> bool:
     return listed.id.startswith(prefix) and all(listed.labels.get(key) == value for key, value in labels.items())
 
 
@@ -165,19 +165,19 @@ class RuntimeService:
         return pb.RunPodSandboxResponse(pod_sandbox_id=await self._runtime.run_pod_sandbox(config))
 
     async def stop_pod_sandbox(self, request: pb.StopPodSandboxRequest) -> pb.StopPodSandboxResponse:
-        with suppress(api.NotFound):
+        with suppress(criapi.NotFound):
             await self._runtime.stop_pod_sandbox(await self._sandbox(request.pod_sandbox_id))
         return pb.StopPodSandboxResponse()
 
     async def remove_pod_sandbox(self, request: pb.RemovePodSandboxRequest) -> pb.RemovePodSandboxResponse:
-        with suppress(api.NotFound):
+        with suppress(criapi.NotFound):
             await self._runtime.remove_pod_sandbox(await self._sandbox(request.pod_sandbox_id))
         return pb.RemovePodSandboxResponse()
 
     async def pod_sandbox_status(self, request: pb.PodSandboxStatusRequest) -> pb.PodSandboxStatusResponse:
         status = await self._runtime.pod_sandbox_status(await self._sandbox(request.pod_sandbox_id))
         record = self._runtime.sandbox_record(status.id)
-        pid = record.pid if status.state is api.SandboxState.READY else 0
+        pid = record.pid if status.state is criapi.SandboxState.READY else 0
         return pb.PodSandboxStatusResponse(
             status=messages.sandbox_status(status, record.config),
             info=_info(pid=pid, runtimeType="native", config=asdict(record.config)) if request.verbose else None,
@@ -206,16 +206,16 @@ class RuntimeService:
         return pb.StartContainerResponse()
 
     async def stop_container(self, request: pb.StopContainerRequest) -> pb.StopContainerResponse:
-        with suppress(api.NotFound):
+        with suppress(criapi.NotFound):
             await self._runtime.stop_container(await self._container(request.container_id), request.timeout)
         return pb.StopContainerResponse()
 
     async def remove_container(self, request: pb.RemoveContainerRequest) -> pb.RemoveContainerResponse:
-        with suppress(api.NotFound):
+        with suppress(criapi.NotFound):
             await self._runtime.remove_container(await self._container(request.container_id))
         return pb.RemoveContainerResponse()
 
-    async def _select(self, wanted: pb.ContainerFilter | pb.ContainerStatsFilter) -> list[api.Container]:
+    async def _select(self, wanted: pb.ContainerFilter | pb.ContainerStatsFilter) -> list[criapi.Container]:
         return [
             each
             for each in await self._runtime.list_containers()
@@ -278,7 +278,7 @@ class RuntimeService:
         container_id = await self._container(request.container_id)
         command = _command(request)
 
-        async def open_session(options: StreamOptions) -> api.ExecSession:
+        async def open_session(options: StreamOptions) -> criapi.ExecSession:
             return await self._runtime.exec(container_id, command, stdin=options.stdin, tty=options.tty)
 
         handler = partial(streams.serve_session, options=_stream_options(request), open_session=open_session)
@@ -287,7 +287,7 @@ class RuntimeService:
     async def attach(self, request: pb.AttachRequest) -> pb.AttachResponse:
         container_id = await self._container(request.container_id)
 
-        async def open_session(options: StreamOptions) -> api.ExecSession:
+        async def open_session(options: StreamOptions) -> criapi.ExecSession:
             return await self._runtime.attach(container_id, stdin=options.stdin, tty=options.tty)
 
         options = _stream_options(request)
@@ -309,7 +309,7 @@ def _command(request: pb.ExecRequest | pb.ExecSyncRequest) -> list[str]:
 class ImageService:
     """``runtime.v1.ImageService``. ``directory`` is the image store's."""
 
-    def __init__(self, images: api.ImageService, directory: Path) -> None:
+    def __init__(self, images: criapi.ImageService, directory: Path) -> None:
         self._images = images
         self._directory = directory
 

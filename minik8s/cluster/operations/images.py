@@ -1,6 +1,6 @@
 """Manages a cluster's images, in the native runtime's store, its containerd or the Docker engine.
 
-``python -m minik8s.kubelet.images`` does the work. This module selects the store, and exports images from the user's
+``kubelet.cri.imagecommand`` does the work. This module selects the store, and exports images from the user's
 engine with ``docker save`` or ``podman save``, like ``kind load docker-image``.
 """
 
@@ -30,7 +30,7 @@ ENGINES = ("docker", "podman")
 
 
 def store_flags(home: Home) -> list[str]:
-    """Return the flags that point ``minik8s.kubelet.images`` at this cluster's image store."""
+    """Return the flags that point ``minik8s.kubelet.cri.imagecommand`` at this cluster's image store."""
     spec = provider_of(home).spec
     if spec.runtime == "native":
         return [f"--store={home.path / 'nodes' / '.images'}"]
@@ -38,7 +38,7 @@ def store_flags(home: Home) -> list[str]:
 
 
 def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
-    """Run ``minik8s.kubelet.images`` on the cluster's image stores, with inherited output. Return its exit code.
+    """Run ``kubelet.cri.imagecommand`` on the cluster's image stores, with inherited output. Return its exit code.
 
     On a control plane that other machines have joined or can join, ``load`` and ``build`` also give them the image.
     """
@@ -139,7 +139,7 @@ def _run_here(home: Home, arguments: tuple[str, ...], stdin: int | None) -> int:
 
 def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int | None) -> int:
     sys.stdout.flush()
-    command = [sys.executable, "-P", "-m", "minik8s.kubelet.images", *store, *arguments]
+    command = [sys.executable, "-P", "-m", "minik8s.kubelet.cri.imagecommand", *store, *arguments]
 
     def work() -> int:
         return programs.run_attached(command, stdin=stdin, env=control.environment()).code
@@ -163,7 +163,7 @@ def prune_cache() -> int:
 
 
 def _run_on_cache(verb: str) -> int:
-    command = [sys.executable, "-P", "-m", "minik8s.kubelet.images.cachecommand", verb]
+    command = [sys.executable, "-P", "-m", "minik8s.kubelet.cri.native.imagestore.cachecommand", verb]
     return programs.run_attached(command, env=control.environment()).code
 
 

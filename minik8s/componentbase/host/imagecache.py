@@ -1,4 +1,4 @@
-"""Locates and creates the user's cache of pulled image layers. :mod:`kubelet.images.cache` fills it."""
+"""Locates and creates the user's cache of pulled image layers. :mod:`kubelet.cri.native.imagestore.cache` fills it."""
 
 import os
 import stat

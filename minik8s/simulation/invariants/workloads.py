@@ -8,7 +8,7 @@ from urllib.parse import unquote
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.simulation.components import Kubelet
 from minik8s.simulation.errors import Guarantee, Violation
 from minik8s.simulation.history import Change, History, describe

@@ -9,7 +9,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import images
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from tests.kubelet.images.archives import docker_files, packed
 from tests.kubelet.images.registry_server import build, tar_of
 

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.kubelet.container.failures import CREATE_CONFIG, ContainerFailure
 from minik8s.kubelet.container.security import check_non_root, security_context
-from minik8s.kubelet.cri.api import READONLY_PATHS, Image
+from minik8s.kubelet.criapi import READONLY_PATHS, Image
 from tests.kubelet.making import container, pod
 
 PROFILES = Path("/var/lib/kubelet/seccomp")

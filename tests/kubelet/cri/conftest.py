@@ -18,7 +18,16 @@ from typing import Any
 import pytest
 
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.cri.containerd import purge as containerd
+from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
+from minik8s.kubelet.cri.docker import purge as docker
+from minik8s.kubelet.cri.imagecommand import main as images
+from minik8s.kubelet.cri.native.places import state_directory
+from minik8s.kubelet.cri.native.purge import marked_processes, purge
+from minik8s.kubelet.cri.remote import logs
+from minik8s.kubelet.cri.remote import purge as remote
+from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
     ContainerState,
@@ -29,16 +38,7 @@ from minik8s.kubelet.cri.api import (
     PodSandboxMetadata,
     RuntimeService,
 )
-from minik8s.kubelet.cri.containerd import purge as containerd
-from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
-from minik8s.kubelet.cri.docker import purge as docker
-from minik8s.kubelet.cri.native.places import state_directory
-from minik8s.kubelet.cri.native.purge import marked_processes, purge
-from minik8s.kubelet.cri.remote import logs
-from minik8s.kubelet.cri.remote import purge as remote
-from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.images import folder
-from minik8s.kubelet.images.__main__ import main as images
 from tests.waiting import eventually, eventually_async
 
 IMAGE = "mk8s.local/host"
@@ -158,7 +158,7 @@ def busybox(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @dataclass
 class Engine:
-    """``place`` is where its images are, as a flag of ``minik8s.kubelet.images``; ``purge`` removes what a node left."""
+    """``place`` is where its images are, as a flag of ``minik8s.kubelet.cri.imagecommand``; ``purge`` removes what a node left."""
 
     endpoint: str
     place: str

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.cri import cdi
-from minik8s.kubelet.cri.api import ContainerConfig, ContainerMetadata, Device, Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerConfig, ContainerMetadata, Device, Mount, RuntimeServiceError
 
 
 @pytest.fixture

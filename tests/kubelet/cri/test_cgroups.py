@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import LinuxResources, PodSandboxConfig, PodSandboxMetadata
 from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
 from minik8s.kubelet.cri.shim import processes
+from minik8s.kubelet.criapi import LinuxResources, PodSandboxConfig, PodSandboxMetadata
 
 
 def test_cgroup_creation_survives_concurrent_removal_of_the_shared_root(

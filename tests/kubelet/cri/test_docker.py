@@ -11,7 +11,12 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.cri.docker.engine import Engine
+from minik8s.kubelet.cri.docker.images import DockerImages
+from minik8s.kubelet.cri.docker.purge import purge
+from minik8s.kubelet.cri.pauseprogram import program
+from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
     ImageNotFound,
@@ -22,11 +27,6 @@ from minik8s.kubelet.cri.api import (
     RuntimeServiceError,
     SandboxState,
 )
-from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.cri.docker.images import DockerImages
-from minik8s.kubelet.cri.docker.purge import purge
-from minik8s.kubelet.cri.pauseprogram import program
-from minik8s.kubelet.cri.shim import syscalls
 from tests.kubelet.cri.conftest import Node
 from tests.kubelet.images.registry_server import build, tar_of
 from tests.kubelet.images.test_docker_registry import HTPASSWD, PRIVATE, push, serving

@@ -11,7 +11,11 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.cri.docker import _podcgroups, _slices, events, logs
+from minik8s.kubelet.cri.docker import engine as engine_module
+from minik8s.kubelet.cri.docker import runtime as runtime_module
+from minik8s.kubelet.cri.native import cgroups
+from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
     ImageNotFound,
@@ -22,10 +26,6 @@ from minik8s.kubelet.cri.api import (
     RuntimeServiceError,
     SecurityContext,
 )
-from minik8s.kubelet.cri.docker import _podcgroups, _slices, events, logs
-from minik8s.kubelet.cri.docker import engine as engine_module
-from minik8s.kubelet.cri.docker import runtime as runtime_module
-from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.images import progress
 
 POD = PodSandboxConfig(PodSandboxMetadata("pod", "uid", "default"), hostname="pod")

@@ -1,7 +1,7 @@
 import pytest
 
-from minik8s.kubelet.cri.api import SecurityContext
 from minik8s.kubelet.cri.docker.objects import security_options
+from minik8s.kubelet.criapi import SecurityContext
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.kubelet.cri.api import LinuxResources
 from minik8s.kubelet.cri.native.cgroups import settings
 from minik8s.kubelet.cri.shim import apparmor
+from minik8s.kubelet.criapi import LinuxResources
 
 
 @pytest.mark.parametrize(

@@ -5,9 +5,9 @@ import os
 
 import pytest
 
-from minik8s.kubelet.cri.api import ImageNotFound, Mount
+from minik8s.kubelet.cri.imagecommand import main as images
+from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder
-from minik8s.kubelet.images.__main__ import main as images
 from tests.kubelet.cri.conftest import IMAGE, RUNTIMES
 
 pytestmark = [

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     ContainerState,
     ContainerUser,
     LinuxResources,

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import ContainerState, SandboxState
 from minik8s.kubelet.cri.native.places import state_directory
 from minik8s.kubelet.cri.native.purge import marked_processes
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
+from minik8s.kubelet.criapi import ContainerState, SandboxState
 from tests.kubelet.cri.conftest import SECONDS, Node
 
 pytestmark = pytest.mark.root

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import LinuxResources, Mount, NamespaceMode, SecurityContext
+from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.remote import purge as remote
-from minik8s.kubelet.images.__main__ import main as images
+from minik8s.kubelet.criapi import LinuxResources, Mount, NamespaceMode, SecurityContext
 from tests.kubelet.cri.conftest import CONTAINERD, Node
 from tests.kubelet.images.samples import write_server_image
 

@@ -9,10 +9,10 @@ import psutil
 import pytest
 
 from minik8s.kubelet.cri import connect, privileges
-from minik8s.kubelet.cri.api import ContainerState, LinuxResources, RuntimeServiceError
 from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim import launch, users
+from minik8s.kubelet.criapi import ContainerState, LinuxResources, RuntimeServiceError
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.kubelet.cri.test_native_streams import collect, read_until
 

@@ -25,7 +25,7 @@ import asyncio, os, sys
 sys.path.insert(0, sys.argv[1])
 import orjson
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import *
+from minik8s.kubelet.criapi import *
 from minik8s.kubelet.cri.native.purge import purge
 
 async def main():

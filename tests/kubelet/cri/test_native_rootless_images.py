@@ -22,10 +22,10 @@ for module, names in ((os, "pidfd_open memfd_create MFD_CLOEXEC"), (signal, "pid
         vars(module).pop(name, None)
 import orjson
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.api import *
+from minik8s.kubelet.criapi import *
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim.processes import start_time
-from minik8s.kubelet.images.__main__ import main as images
+from minik8s.kubelet.cri.imagecommand import main as images
 
 home, cases = sys.argv[2], orjson.loads(sys.argv[3])
 root = home + "/nodes/n"

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     DNSConfig,
     NamespaceMode,
     NotFound,

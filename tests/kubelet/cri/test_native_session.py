@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.native import session
+from minik8s.kubelet.criapi import RuntimeServiceError
 
 
 def ended_after(data: bytes, **options: bool) -> session.Session:

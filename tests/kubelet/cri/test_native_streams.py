@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import ContainerState, ExecSession, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import ContainerState, ExecSession, RuntimeServiceError, SecurityContext
 from tests.kubelet.cri.conftest import SECONDS, Node
 
 pytestmark = pytest.mark.root

@@ -10,7 +10,7 @@ pytestmark = pytest.mark.root
 KUBELET = """
 import asyncio, os, sys
 from pathlib import Path
-from minik8s.kubelet.cri.api import Mount
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.volumes import mounting
 

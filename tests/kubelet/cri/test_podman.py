@@ -5,11 +5,11 @@ from functools import partial
 
 import pytest
 
-from minik8s.kubelet.cri.api import ContainerState, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
 from minik8s.kubelet.cri.docker import _watcher
 from minik8s.kubelet.cri.docker.purge import purge
+from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.images.__main__ import main as images
+from minik8s.kubelet.criapi import ContainerState, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
 from tests.kubelet.cri import test_runtimes as shared
 from tests.kubelet.cri.conftest import Engine
 from tests.podman import podman_service

@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.kubelet.cri.api import LogLimits, RuntimeServiceError
 from minik8s.kubelet.cri.remote.logs import LogRotation
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
+from minik8s.kubelet.criapi import LogLimits, RuntimeServiceError
 
 
 class ExitingContainer:

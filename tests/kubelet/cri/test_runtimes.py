@@ -8,7 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
+from minik8s.kubelet.cri.native.places import cgroup_key
+from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
     ContainerState,
@@ -24,9 +27,6 @@ from minik8s.kubelet.cri.api import (
     SandboxState,
     SecurityContext,
 )
-from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
-from minik8s.kubelet.cri.native.places import cgroup_key
-from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.eviction import _layers
 from minik8s.kubelet.logfiles import rotated
 from tests.disks import loop_device

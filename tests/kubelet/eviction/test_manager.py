@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
 from minik8s.kubelet.thresholds import Observations
 from tests.kubelet.conftest import Node, condition
 from tests.kubelet.server.client import KubeletClient

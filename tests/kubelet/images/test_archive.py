@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.images.__main__ import main
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.imagecommand import main
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.cri import conftest as cri
 from tests.kubelet.images.archives import FULL, REF, docker_files, layout, packed
 from tests.kubelet.images.registry_server import build, digest_of, tar_of

@@ -10,11 +10,11 @@ import pytest
 
 from minik8s.cluster.operations import _archive
 from minik8s.componentbase.host import imagecache
-from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.images import _layers
-from minik8s.kubelet.images.archive import opened
-from minik8s.kubelet.images.cache import LayerCache
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore import _layers
+from minik8s.kubelet.cri.native.imagestore.archive import opened
+from minik8s.kubelet.cri.native.imagestore.cache import LayerCache
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
 
 pytestmark = pytest.mark.root

@@ -5,8 +5,8 @@ import shutil
 
 import pytest
 
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.images.host import HostLayer
-from minik8s.kubelet.images.store import ImageStore
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 
 pytestmark = pytest.mark.root

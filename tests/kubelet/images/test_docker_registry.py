@@ -16,8 +16,8 @@ import pytest
 
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.parts import Request
-from minik8s.kubelet.cri.api import RuntimeServiceError, SecurityContext
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.kubelet.criapi import RuntimeServiceError, SecurityContext
 from tests.kubelet.cri.conftest import Node, native, own_network  # noqa: F401 - fixtures
 from tests.kubelet.images.registry_server import BuiltImage, build, tar_of
 from tests.waiting import connected

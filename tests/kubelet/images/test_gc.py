@@ -1,6 +1,6 @@
 """Tests for image garbage collection."""
 
-from minik8s.kubelet.cri.api import Image
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images.gc import ImageGCManager, oldest
 from minik8s.kubelet.node.machine import Room
 from tests.kubelet.fake_runtime import FakeImages, FakeRuntime

@@ -2,7 +2,7 @@ import io
 
 import pytest
 
-from minik8s.kubelet.cri.api import Mount
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.images import host, hostimage
 
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.images import hosts
+from minik8s.kubelet.cri.native.imagestore import hosts
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images.reference import parse
 
 HOSTS = """

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.images import progress
-from minik8s.kubelet.images.store import ImageStore
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 from tests.kubelet.images.samples import EMPTY, directory, symlink
 

@@ -6,10 +6,10 @@ import tarfile
 
 import pytest
 
-from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.images import _layers
-from minik8s.kubelet.images.archive import opened
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore import _layers
+from minik8s.kubelet.cri.native.imagestore.archive import opened
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
 from tests.kubelet.images.samples import NET_BIND_SERVICE, directory, entry
 
@@ -102,7 +102,7 @@ async def test_a_loaded_image_with_ids_that_are_gone_names_the_remedy(tmp_path, 
     store = ImageStore(str(tmp_path))
     os.chown(shown(store, "app:1", "program"), 65534, 65534)
     monkeypatch.setattr(_layers, "current_mapping", lambda: "range-1")
-    monkeypatch.setattr("minik8s.kubelet.images._owners._is_unmapped", lambda *_: True)
+    monkeypatch.setattr("minik8s.kubelet.cri.native.imagestore._owners._is_unmapped", lambda *_: True)
     with pytest.raises(RuntimeServiceError, match="ids than you have now: load"):
         await store.prepare("app:1")
     await load(tmp_path)

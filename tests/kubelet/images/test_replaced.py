@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
 
 pytestmark = pytest.mark.root

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s.kubelet.images.responses import challenges, explanation, retry_after
+from minik8s.kubelet.cri.native.imagestore.responses import challenges, explanation, retry_after
 
 
 def test_www_authenticate_parses_several_challenges_with_quoted_or_bare_parameters():

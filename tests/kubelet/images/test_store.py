@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import ImageNotFound, RuntimeServiceError
-from minik8s.kubelet.images.registry import DigestMismatch, choose
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore.registry import DigestMismatch, choose
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from tests.kubelet.images.like_containerd.layers import zstd
 from tests.kubelet.images.like_containerd.mock import Registry, Response
 from tests.kubelet.images.registry_server import OCI_INDEX, FakeRegistry, build, digest_of, tar_of

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from minik8s.kubelet.images import unpack
+from minik8s.kubelet.cri.native.imagestore import unpack
 from tests.kubelet.images.registry_server import digest_of
 
 DATA = os.urandom(300_000) + bytes(900_000)

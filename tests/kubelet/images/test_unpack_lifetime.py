@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from minik8s.kubelet.images import unpack
+from minik8s.kubelet.cri.native.imagestore import unpack
 
 
 @pytest.mark.linux

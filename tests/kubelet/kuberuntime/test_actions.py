@@ -3,7 +3,7 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container.labels import HASH
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions, should_restart
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from tests.kubelet.making import container, observed, pod, run, sandbox

@@ -4,7 +4,7 @@ from typing import Any
 import pytest
 
 from minik8s.kubelet.container.labels import HASH, RESTART_COUNT
-from minik8s.kubelet.cri.api import Image, NamespaceMode
+from minik8s.kubelet.criapi import Image, NamespaceMode
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings, container_config, port_mappings, sandbox_config
 from minik8s.kubelet.layout import Layout
 from tests.kubelet.making import container, pod

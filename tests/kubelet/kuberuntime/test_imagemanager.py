@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container.failures import ContainerFailure
-from minik8s.kubelet.cri.api import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, RuntimeServiceError
 from minik8s.kubelet.images import progress
 from minik8s.kubelet.kuberuntime import imagemanager
 from minik8s.kubelet.kuberuntime.imagemanager import ImageManager, credentials, policy_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubelet.cri.api import RuntimeFeatures
+from minik8s.kubelet.criapi import RuntimeFeatures
 from minik8s.kubelet.kuberuntime import limitations
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.layout import Layout

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubelet.cri.api import PortMapping
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network import routes
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork, link_name

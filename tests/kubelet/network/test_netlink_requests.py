@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, MagicMock, call
 import pytest
 
 from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network import pods, routes
 
 pytestmark = pytest.mark.linux

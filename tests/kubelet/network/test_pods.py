@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
-from minik8s.kubelet.cri.api import PortMapping, RuntimeServiceError
+from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import routes
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.namespaces import entered

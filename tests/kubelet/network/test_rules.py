@@ -4,7 +4,7 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
 from minik8s.componentbase.linux.rtnetlink import Route
-from minik8s.kubelet.cri.api import PortMapping
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network import hostports, masquerade
 from minik8s.kubelet.network.routes import PROTOCOL, changes, gateways
 

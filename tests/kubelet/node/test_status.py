@@ -1,6 +1,6 @@
 from typing import Any
 
-from minik8s.kubelet.cri.api import Image, RuntimeFeatures
+from minik8s.kubelet.criapi import Image, RuntimeFeatures
 from minik8s.kubelet.node import status
 from minik8s.kubelet.node.machine import MachineInfo, inspect, observe
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from minik8s.kubelet.container import labels
-from minik8s.kubelet.cri.api import (
+from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
     ContainerState,

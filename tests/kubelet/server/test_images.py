@@ -9,7 +9,7 @@ from starlette.requests import Request
 
 from minik8s.cluster.machines import sharedimages
 from minik8s.cluster.state.home import Home
-from minik8s.kubelet.images.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.server._images import ArchiveLoader
 from minik8s.kubelet.server.lookup import RequestError
 from tests.kubelet.images.archives import docker_files, packed

@@ -10,7 +10,7 @@ import pytest
 from minik8s.apimachinery import meta
 from minik8s.cluster.state.home import short_path
 from minik8s.kubelet import component
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.criapi import ContainerState
 from tests.kubelet.conftest import Node, state
 
 

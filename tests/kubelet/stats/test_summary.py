@@ -1,6 +1,6 @@
 """Tests of ``/stats/summary`` and ``/metrics/resource``, built from usage samples."""
 
-from minik8s.kubelet.cri.api import ContainerMetadata, ContainerState, ContainerStats, ContainerStatus
+from minik8s.kubelet.criapi import ContainerMetadata, ContainerState, ContainerStats, ContainerStatus
 from minik8s.kubelet.stats.exposition import exposition
 from minik8s.kubelet.stats.sample import NodeUsage, Sample
 from minik8s.kubelet.stats.summary import Running, summary

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.apimachinery import quantity
 from minik8s.kubeclient import ApiError
-from minik8s.kubelet.cri.api import ContainerState, ContainerStats
+from minik8s.kubelet.criapi import ContainerState, ContainerStats
 from tests.kubelet.conftest import Node
 
 ROOT = "/apis/metrics.k8s.io/v1beta1"

@@ -6,7 +6,7 @@ import pytest
 from minik8s.apimachinery.meta import Object, get_condition
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState, ContainerUser
+from minik8s.kubelet.criapi import ContainerState, ContainerUser
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.kubelet.status.podstatus import Inputs, generate
 from minik8s.kubelet.status.termination import is_initialized

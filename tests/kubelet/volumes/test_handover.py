@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from minik8s.kubelet.cri.api import ContainerUser, Mount
+from minik8s.kubelet.criapi import ContainerUser, Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import atomic, handover
 

@@ -1,6 +1,6 @@
 """Tests of image volumes, from the API server to the runtime's calls."""
 
-from minik8s.kubelet.cri.api import Image, Mount
+from minik8s.kubelet.criapi import Image, Mount
 from tests.kubelet.conftest import Node, state
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.cri.api import Mount
+from minik8s.kubelet.criapi import Mount
 from tests.kubelet.making import container, pod
 from tests.kubelet.volumes.test_manager import Harness
 

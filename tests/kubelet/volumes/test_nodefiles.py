@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubelet.cri.api import Mount
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.volumes.hostpath import NodeMount
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from minik8s.kubelet.volumes.nodefiles import NodeFiles

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.api import Mount
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import propagation
 from tests.kubelet.conftest import Node

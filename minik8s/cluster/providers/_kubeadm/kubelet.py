@@ -14,7 +14,9 @@ def _enter(namespace: str) -> dict[str, str]:
     cache = imagecache.usable()
     on_machine = cache and cache.stat()
     if cache and (cache / imagecache.OVER_LIMIT).exists():
-        programs.run_attached([sys.executable, "-P", "-m", "minik8s.kubelet.images.cachecommand", "trim"])
+        programs.run_attached(
+            [sys.executable, "-P", "-m", "minik8s.kubelet.cri.native.imagestore.cachecommand", "trim"]
+        )
     filesystem.enter(namespace)
     is_mounted = cache and on_machine and cache.is_dir() and os.path.samestat(on_machine, cache.stat())
     return {imagecache.VARIABLE: str(cache) if is_mounted else imagecache.OFF, imagecache.ON_NODE_VARIABLE: "1"}

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubelet.cri.api import PodSandboxConfig, PodSandboxMetadata, PortMapping
+from minik8s.kubelet.criapi import PodSandboxConfig, PodSandboxMetadata, PortMapping
 from minik8s.kubelet.network.cni import plugin
 from minik8s.kubelet.network.cni.configuration import find, read
 from minik8s.kubelet.network.cni.network import capability_args

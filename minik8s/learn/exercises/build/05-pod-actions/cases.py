@@ -4,10 +4,10 @@ from random import Random
 from typing import Any
 
 from minik8s.apimachinery import v1
+from minik8s.kubelet import criapi
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri import api
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions, should_restart
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.learn.story import Story, case
@@ -28,8 +28,8 @@ class Pod:
         self.containers: dict[str, Any] = {name: {"name": name, "image": "v1", **probes, **fields} for name in names}
         spec: v1.PodSpec = {"restartPolicy": policy, "containers": list(self.containers.values())}
         self.object: v1.Pod = {"metadata": {"name": "web", "namespace": "default", "uid": "uid"}, "spec": spec}
-        metadata = api.PodSandboxMetadata("web", "uid", "default")
-        self.sandbox = api.PodSandboxStatus("sandbox", metadata, api.SandboxState.READY, 0, {}, {})
+        metadata = criapi.PodSandboxMetadata("web", "uid", "default")
+        self.sandbox = criapi.PodSandboxStatus("sandbox", metadata, criapi.SandboxState.READY, 0, {}, {})
         self.observed = ObservedPod("uid", [self.sandbox])
         self.probes = ResultsManager()
         self.kills: dict[str, ProbeType | None] = {}
@@ -40,12 +40,12 @@ class Pod:
     def running(self) -> set[str]:
         return {labels.container_name(container) for container in self.observed.running}
 
-    def _status(self, name: str) -> api.ContainerStatus:
+    def _status(self, name: str) -> criapi.ContainerStatus:
         status = self.observed.container(name)
         assert status is not None, "the first sync has started every container"
         return status
 
-    def _stop(self, status: api.ContainerStatus, code: int = 0) -> None:
+    def _stop(self, status: criapi.ContainerStatus, code: int = 0) -> None:
         status.state = ContainerState.EXITED
         status.exit_code = code
 
@@ -69,7 +69,7 @@ class Pod:
             self._stop(kill.container)
         if actions.kill_pod:
             story.say("    nothing keeps running or is to start, so the kubelet ends the pod")
-            self.sandbox.state = api.SandboxState.NOTREADY
+            self.sandbox.state = criapi.SandboxState.NOTREADY
             for status in self.observed.running:
                 self._stop(status)
         for container in actions.containers:
@@ -78,8 +78,8 @@ class Pod:
             story.say(f"    the kubelet starts {name}")
             story.require(name not in self.running(), f"The old {name} may still have a process, so now two may run.")
             restarts = len(self.observed.containers_named(name))
-            status = api.ContainerStatus(
-                f"{name}-{restarts}", "sandbox", api.ContainerMetadata(name, restarts), container["image"], "",
+            status = criapi.ContainerStatus(
+                f"{name}-{restarts}", "sandbox", criapi.ContainerMetadata(name, restarts), container["image"], "",
                 ContainerState.RUNNING, 0, labels.container_labels(self.object, container),
                 labels.container_annotations(self.object, container, restarts),
             )  # fmt: skip
@@ -93,7 +93,7 @@ class Pod:
             story.require(name in self.running() or name not in running, f"{name} should be running, and is not.")
             story.require(name in running or name not in self.running(), f"{name} is running, and should not be.")
             story.require(count == starts[name], f"{name} was left as it is, and should have been replaced.")
-        has_ended = self.sandbox.state is api.SandboxState.NOTREADY
+        has_ended = self.sandbox.state is criapi.SandboxState.NOTREADY
         story.require(running or has_ended, "No container is left, but the pod does not end.")
 
     def _then(self, name: str, *, stops: bool, restarts: bool) -> None:

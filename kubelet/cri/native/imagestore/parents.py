@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.kubelet.images._owners import OWNER_XATTRS
+from minik8s.kubelet.cri.native.imagestore._owners import OWNER_XATTRS
 
 _OPAQUE = ("trusted.overlay.opaque", "user.overlay.opaque")
 _NOT_COPIED = ("trusted.", "user.overlay.", "security.selinux")

@@ -21,11 +21,11 @@ from typing import Any, NamedTuple, Protocol
 
 import orjson
 
-from minik8s.kubelet.images._platforms import platform_of
-from minik8s.kubelet.images.manifest import MAX_DOCUMENT, Blob, InvalidImage, document, hexadecimal
+from minik8s.kubelet.cri.native.imagestore._platforms import platform_of
+from minik8s.kubelet.cri.native.imagestore.manifest import MAX_DOCUMENT, Blob, InvalidImage, document, hexadecimal
+from minik8s.kubelet.cri.native.imagestore.registry import INDEXES, MANIFESTS, DigestMismatch, choose
+from minik8s.kubelet.cri.native.imagestore.unpack import Budget, Member, open_stream
 from minik8s.kubelet.images.reference import InvalidReference, parse
-from minik8s.kubelet.images.registry import INDEXES, MANIFESTS, DigestMismatch, choose
-from minik8s.kubelet.images.unpack import Budget, Member, open_stream
 
 _MAX_ENTRIES = 100_000
 _MAX_LINKS = 10

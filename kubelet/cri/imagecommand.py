@@ -1,4 +1,4 @@
-"""``python -m minik8s.kubelet.images --store DIR load|build|pull|ls|rm ...``: what ``mk8s image`` runs.
+"""``python -m minik8s.kubelet.cri.imagecommand --store DIR load|build|pull|ls|rm ...``: what ``mk8s image`` runs.
 
 ``--engine unix:///var/run/docker.sock`` in place of ``--store`` works on the images of a Docker engine or containerd.
 Each success is a line on standard output, and each failure a line on standard error.
@@ -15,14 +15,14 @@ from typing import Any, Protocol
 
 from minik8s.componentbase.host import diskspace, statefile
 from minik8s.kubelet.cri import is_docker, privileges
-from minik8s.kubelet.cri.api import ImageService, RuntimeServiceError
 from minik8s.kubelet.cri.native.images import HOST_PREFIX, NativeImages, RuntimeMode
+from minik8s.kubelet.cri.native.imagestore.archive import checked_names, opened
+from minik8s.kubelet.cri.native.imagestore.manifest import LayerTooLarge
+from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.kubelet.criapi import ImageService, RuntimeServiceError
 from minik8s.kubelet.images import hostimage, progress, replaced
-from minik8s.kubelet.images._layers import LayerTooLarge
-from minik8s.kubelet.images.archive import checked_names, opened
 from minik8s.kubelet.images.host import PROGRAMS
 from minik8s.kubelet.images.reference import InvalidReference, parse
-from minik8s.kubelet.images.store import ImageStore
 
 _LATEST = (
     "{name} is tagged latest: pods pull it from its registry each time, unless they say imagePullPolicy: IfNotPresent "
@@ -259,7 +259,7 @@ def _explain(error: Exception, store: str | None) -> str:
 
 
 def main(argv: list[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(prog="python -m minik8s.kubelet.images", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m minik8s.kubelet.cri.imagecommand", description=__doc__)
     backend = parser.add_mutually_exclusive_group(required=True)
     backend.add_argument("--store", help="the image store of a cluster's native runtime")
     backend.add_argument("--engine", help="a Docker engine or containerd, as --container-runtime-endpoint")

@@ -4,11 +4,11 @@ import os
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
-from minik8s.kubelet.cri.api import ImageNotFound
-from minik8s.kubelet.images.manifest import InvalidImage, document, hexadecimal
+from minik8s.kubelet.cri.native.imagestore.manifest import InvalidImage, document, hexadecimal
+from minik8s.kubelet.criapi import ImageNotFound
+from minik8s.kubelet.images.host import ARCHITECTURES
 
 INDEXES = ("application/vnd.oci.image.index.v1+json", "application/vnd.docker.distribution.manifest.list.v2+json")
-ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "ppc64le": "ppc64le", "s390x": "s390x", "riscv64": "riscv64"}
 _MACHINE = os.uname().machine
 _MAX_NESTING = 8  # indexes within indexes
 _ALIASES = {"x86_64": "amd64", "x86-64": "amd64", "aarch64": "arm64", "i386": "386"}

@@ -17,21 +17,22 @@ from typing import TYPE_CHECKING
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import diskspace, imagecache, programs, statefile
 from minik8s.kubelet import trees
-from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.images import progress
-from minik8s.kubelet.images._owners import Mappings, Owners, current_mapping
-from minik8s.kubelet.images._seals import Seals
-from minik8s.kubelet.images.manifest import (
+from minik8s.kubelet.cri.native.imagestore._owners import Mappings, Owners, current_mapping
+from minik8s.kubelet.cri.native.imagestore._seals import Seals
+from minik8s.kubelet.cri.native.imagestore.manifest import (
     MAX_DOCUMENT,
     Blob,
     InvalidImage,
+    LayerTooLarge,
     hexadecimal,
 )
-from minik8s.kubelet.images.registry import Registry
+from minik8s.kubelet.cri.native.imagestore.registry import Registry
+from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.kubelet.images import progress
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.images.archive import Archive
-    from minik8s.kubelet.images.cache import CachedLayer, LayerCache
+    from minik8s.kubelet.cri.native.imagestore.archive import Archive
+    from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache
 
 logger = logging.getLogger(__name__)
 
@@ -42,10 +43,6 @@ _PARALLEL_LAYERS = 4
 _EXPANSION = 4  # a generous ratio of a layer's size on the disk to its download
 #: The prefix of the host image's layer, which is never collected: it is small and its users are not tracked.
 HOST_LAYER = "host-"
-
-
-class LayerTooLarge(RuntimeServiceError):
-    """A layer does not fit on the store's disk. The message includes the remedy."""
 
 
 def layer_name(diff_id: str) -> str:
@@ -150,7 +147,7 @@ class LayerStore:
         """Return the user's cache, if it is on and can hold layers, and its size limit."""
         if not self._uses_cache:
             return None, 0
-        from minik8s.kubelet.images import cache
+        from minik8s.kubelet.cri.native.imagestore import cache
 
         try:
             directory = imagecache.location()
@@ -249,7 +246,7 @@ class LayerStore:
 
     def _adopt_link(self, layer: Path) -> Owners:
         """Return whether a cached layer has our mapping. It is never adapted, since other clusters share it."""
-        from minik8s.kubelet.images import cache
+        from minik8s.kubelet.cri.native.imagestore import cache
 
         with suppress(OSError):  # the store may have been moved or copied since it made the link
             cache.LayerCache.of_link(layer).register(self.directory)
@@ -297,7 +294,8 @@ class LayerStore:
         """Create the extra top layer that restores the attributes of parent directories that the image's layer archives
         omit (see :mod:`.parents`). Return its digest, or "" if the image needs none.
         """
-        from minik8s.kubelet.images import host, parents
+        from minik8s.kubelet.cri.native.imagestore import parents
+        from minik8s.kubelet.images import host
 
         names = [layer_name(diff_id) for diff_id in reversed(diff_ids)]
         if on_host:
@@ -414,7 +412,7 @@ def _delete(layer: Path) -> None:
     if not layer.is_symlink():
         trees.remove(layer)
         return
-    from minik8s.kubelet.images.cache import LayerCache
+    from minik8s.kubelet.cri.native.imagestore.cache import LayerCache
 
     cache = LayerCache.of_link(layer)
     entry = layer.readlink().parent

@@ -19,8 +19,8 @@ import orjson
 
 from minik8s.componentbase.auth import truststore
 from minik8s.kubelet import _nodeview
-from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.images import _logins
+from minik8s.kubelet.cri.native.imagestore import _logins
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images.reference import Reference
 
 log = logging.getLogger(__name__)

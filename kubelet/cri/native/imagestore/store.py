@@ -29,21 +29,21 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from minik8s.componentbase.host import statefile
-from minik8s.kubelet.cri.api import Image, ImageNotFound, RuntimeServiceError
-from minik8s.kubelet.images import _platforms
-from minik8s.kubelet.images._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
-from minik8s.kubelet.images._layers import HOST_LAYER, LayerStore, layer_name, open_lock
-from minik8s.kubelet.images._owners import Owners
-from minik8s.kubelet.images.manifest import (
+from minik8s.kubelet.cri.native.imagestore import _platforms
+from minik8s.kubelet.cri.native.imagestore._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
+from minik8s.kubelet.cri.native.imagestore._layers import HOST_LAYER, LayerStore, layer_name, open_lock
+from minik8s.kubelet.cri.native.imagestore._owners import Owners
+from minik8s.kubelet.cri.native.imagestore.manifest import (
     configuration,
     manifest,
 )
+from minik8s.kubelet.cri.native.imagestore.registry import Registry
+from minik8s.kubelet.criapi import Image, ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images.reference import InvalidReference, Reference, parse
-from minik8s.kubelet.images.registry import Registry
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.images.archive import Archive
-    from minik8s.kubelet.images.hosts import Endpoint
+    from minik8s.kubelet.cri.native.imagestore.archive import Archive
+    from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
 
 logger = logging.getLogger(__name__)
 
@@ -255,7 +255,7 @@ class ImageStore:
 
         Raises :class:`ImageNotFound` if the registry lacks it.
         """
-        from minik8s.kubelet.images import hosts
+        from minik8s.kubelet.cri.native.imagestore import hosts
 
         reference = _parse(name)
         mirrors, server = hosts.servers(reference)

@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images.reference import DIGEST
 
 #: The size limit of a manifest or configuration: what the distribution specification asks registries to accept.
@@ -16,6 +16,10 @@ MAX_DOCUMENT = 4 << 20
 _MAX_LAYERS = 500  # overlayfs takes no more
 _TEXTS = ("User", "WorkingDir", "StopSignal")
 _LISTS = ("Entrypoint", "Cmd", "Env")
+
+
+class LayerTooLarge(RuntimeServiceError):
+    """A layer does not fit on the store's disk. The message includes the remedy."""
 
 
 class InvalidImage(RuntimeServiceError):

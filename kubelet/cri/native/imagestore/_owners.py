@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.componentbase.host import statefile
-from minik8s.kubelet.images._seals import walk
+from minik8s.kubelet.cri.native.imagestore._seals import walk
 
 #: ``unpack.py`` writes the first. Restoring a backup as root renames it to the second.
 OWNER_XATTRS = ("user.overlay.mk8s.owner", "trusted.overlay.mk8s.owner")

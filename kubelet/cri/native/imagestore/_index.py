@@ -11,8 +11,8 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.host import statefile
-from minik8s.kubelet.images._layers import layer_name, open_lock
-from minik8s.kubelet.images.manifest import (
+from minik8s.kubelet.cri.native.imagestore._layers import layer_name, open_lock
+from minik8s.kubelet.cri.native.imagestore.manifest import (
     InvalidImage,
     hexadecimal,
 )

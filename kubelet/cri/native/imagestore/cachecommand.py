@@ -1,10 +1,10 @@
-"""``python -m minik8s.kubelet.images.cachecommand show|prune|trim``: what ``mk8s image cache`` and ``prune`` run."""
+"""The program behind ``mk8s image cache`` and ``prune``. Its argument is ``show``, ``prune`` or ``trim``."""
 
 import argparse
 import sys
 
 from minik8s.componentbase.host import imagecache
-from minik8s.kubelet.images.cache import CachedLayer, LayerCache, size_limit
+from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache, size_limit
 
 
 def _megabytes(size: int) -> str:

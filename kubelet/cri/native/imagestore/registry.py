@@ -16,20 +16,20 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.componentbase.backoff import Backoff
-from minik8s.kubelet.cri.api import ImageNotFound, RuntimeServiceError
-from minik8s.kubelet.images import _platforms, progress
-from minik8s.kubelet.images.manifest import MAX_DOCUMENT, Blob, InvalidImage, document
+from minik8s.kubelet.cri.native.imagestore import _platforms
+from minik8s.kubelet.cri.native.imagestore.manifest import MAX_DOCUMENT, Blob, InvalidImage, document
+from minik8s.kubelet.cri.native.imagestore.responses import challenges, explanation, retry_after
+from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
+from minik8s.kubelet.images import progress
 from minik8s.kubelet.images.reference import DIGEST, Reference
-from minik8s.kubelet.images.responses import challenges, explanation, retry_after
 
 if TYPE_CHECKING:
     import httpx
 
-    from minik8s.kubelet.images.hosts import Endpoint
+    from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
 
 INDEXES = _platforms.INDEXES
 MANIFESTS = ("application/vnd.oci.image.manifest.v1+json", "application/vnd.docker.distribution.manifest.v2+json")
-ARCHITECTURES = _platforms.ARCHITECTURES
 _MAX_TOKEN = 1 << 20  # bytes of a token server's response
 _MAX_ERROR = 1 << 16  # bytes of an error response
 _MAX_REDIRECTS = 10
