@@ -26,7 +26,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from minik8s.cluster.operations.readiness import is_ready  # noqa: E402
+from minik8s.cluster.operations.health.readiness import is_ready  # noqa: E402
 from minik8s.cluster.processes.health import memory  # noqa: E402
 from minik8s.cluster.state import pidfile  # noqa: E402
 from minik8s.cluster.state.home import Home  # noqa: E402

@@ -14,7 +14,7 @@ from minik8s.apimachinery.release import VERSION
 from minik8s.cli._kind import commands
 from minik8s.cli.util.flags import Options
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import releases
+from minik8s.cluster.operations.lifecycle import releases
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import root
 from minik8s.componentbase.host import programs

@@ -12,8 +12,9 @@ from minik8s.cli._kind import contexts
 from minik8s.cli.cmd.version import client_version
 from minik8s.cli.util.flags import Options
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import images, releases
-from minik8s.cluster.operations.down import down
+from minik8s.cluster.operations.lifecycle import releases
+from minik8s.cluster.operations.lifecycle.down import down
+from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home, clusters, root
@@ -32,7 +33,7 @@ _HEADER = b"#!/bin/sh\n# This is minik8s. Written by mk8s kind install.\n"
 
 
 def create_cluster(options: Options, registry: str = "") -> list[str]:
-    from minik8s.cluster.operations.kind import KindCluster  # only this command needs pydantic
+    from minik8s.cluster.operations.lifecycle.kind import KindCluster  # only this command needs pydantic
 
     cluster = KindCluster(options.config, _name(options, default=""), options.image, os.environ.get(PINNED, ""))
     if cluster.manifests:
@@ -133,7 +134,7 @@ def build_node_image(options: Options) -> list[str]:
             "minik8s's nodes are not containers, so it builds no image from a source tree, an archive or a CI build: "
             "name a release, such as v1.34.3, or run your own binaries with mk8s up --upstream"
         )
-    from minik8s.cluster.operations.kind import name_image
+    from minik8s.cluster.operations.lifecycle.kind import name_image
 
     release = f"v{source.removeprefix('v')}"
     name_image(options.image, release)

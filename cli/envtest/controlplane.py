@@ -15,8 +15,8 @@ from collections.abc import Iterable, Sequence
 from minik8s.cli.local import temporary as foreground
 from minik8s.cli.local.lifecycle import interrupt
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import temporary
-from minik8s.cluster.operations.up import UpOptions
+from minik8s.cluster.operations.lifecycle import temporary
+from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.planning.plan import plan
 from minik8s.cluster.progress import Progress
 

@@ -4,8 +4,9 @@ import re
 
 from minik8s.cli.local.lookup import home_of
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import faults, lockouts, stalecode
-from minik8s.cluster.operations.status import status_of
+from minik8s.cluster.operations import faults
+from minik8s.cluster.operations.health import lockouts, stalecode
+from minik8s.cluster.operations.health.status import status_of
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.diagnosis import ComponentState, Survey

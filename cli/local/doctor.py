@@ -14,8 +14,9 @@ from minik8s.cli.local.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless
-from minik8s.cluster.operations import lockouts, orphans, up
-from minik8s.cluster.operations.status import network_overlaps, status
+from minik8s.cluster.operations.health import lockouts
+from minik8s.cluster.operations.health.status import network_overlaps, status
+from minik8s.cluster.operations.lifecycle import orphans, up
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from minik8s.cli.local import lookup
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import images
+from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 

@@ -47,7 +47,9 @@ def has_joined(home: Home) -> bool:
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
     """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
     from minik8s.cluster.host.networking import overlaps
-    from minik8s.cluster.operations import faults, joining, lockouts
+    from minik8s.cluster.operations import faults
+    from minik8s.cluster.operations.health import lockouts
+    from minik8s.cluster.operations.nodes import joining
 
     faults.end_all(home, progress)
     try:
@@ -83,7 +85,7 @@ def leave(home: Home, *, purge: bool = False, grace_period: float | None = None)
 
     The machine that created the cluster leaves only with ``purge``, since a plain ``down`` has always just stopped it.
     """
-    from minik8s.cluster.operations.down import is_set_aside
+    from minik8s.cluster.operations.lifecycle.down import is_set_aside
 
     # The nodes of those names are the original's, or those of a machine which joined later.
     if not home.exists() or origin.original(home.path) or is_set_aside(home):
@@ -94,7 +96,7 @@ def leave(home: Home, *, purge: bool = False, grace_period: float | None = None)
         return False
     import asyncio
 
-    from minik8s.cluster.operations import joining, membership
+    from minik8s.cluster.operations.nodes import joining, membership
 
     try:
         with joinedhost.api_reachable(spec, home) if spec.host_is_node else contextlib.nullcontext():
@@ -123,7 +125,7 @@ def _drain(home: Home, spec: Spec, grace_period: float | None) -> None:
 
 def set_aside(home: Home) -> None:
     """Free the cluster's name on a stopped machine that has left, and say where its data is."""
-    from minik8s.cluster.operations import down
+    from minik8s.cluster.operations.lifecycle import down
 
     with failure.exclusively(home, Progress().note):
         has_member = bool(store_members(home))

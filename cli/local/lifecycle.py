@@ -27,8 +27,8 @@ from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ClusterFlags, DownOptions, StatusOptions, UpFlags
-    from minik8s.cluster.operations.status import Status
-    from minik8s.cluster.operations.up import Result, UpOptions
+    from minik8s.cluster.operations.health.status import Status
+    from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
     from minik8s.cluster.state.spec import Settings
 
 
@@ -92,8 +92,8 @@ CLUSTER_READERS: dict[str, Reader] = {"etcd": _parse_etcd, **hollow.READERS}
 
 
 def up_options(options: ClusterFlags) -> UpOptions:
-    """Convert the flags of ``up`` or ``with`` to the options of :func:`cluster.operations.up.up`."""
-    from minik8s.cluster.operations.up import UpOptions
+    """Convert the flags of ``up`` or ``with`` to the options of :func:`cluster.operations.lifecycle.up.up`."""
+    from minik8s.cluster.operations.lifecycle.up import UpOptions
 
     etcd = options.etcd
     settings: Settings = {}
@@ -133,7 +133,7 @@ def _up(options: UpFlags) -> int:
     progress = Progress()
     start = up_config.read(options)
     if (home := Home(options.name)).exists():
-        from minik8s.cluster.operations import booting  # a new cluster does not need this import
+        from minik8s.cluster.operations.lifecycle import booting  # a new cluster does not need this import
 
         _note_changed_environment(home, progress)
         shape = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
@@ -268,7 +268,7 @@ def down(argv: list[str]) -> int:
     options: DownOptions = parser_for("down", exclusive=("purge", "keep-data")).parse_args(argv)
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    from minik8s.cluster.operations.down import down as take_down
+    from minik8s.cluster.operations.lifecycle.down import down as take_down
 
     try:
         named = options.name
@@ -337,7 +337,7 @@ def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
 def status(argv: list[str]) -> int:
     """Run ``mk8s status``."""
     options: StatusOptions = parser_for("status").parse_args(argv)
-    from minik8s.cluster.operations.status import status as collect
+    from minik8s.cluster.operations.health.status import status as collect
 
     try:
         name = selection.cluster(options.name)

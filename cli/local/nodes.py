@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import membership, nodecopy
-from minik8s.cluster.operations.up import add_node
+from minik8s.cluster.operations.lifecycle.up import add_node
+from minik8s.cluster.operations.nodes import membership, nodecopy
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of

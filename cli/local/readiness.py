@@ -14,7 +14,7 @@ from minik8s.cluster.providers.ownership import stranger_at
 from minik8s.kubeclient import Client, Config
 
 if TYPE_CHECKING:
-    from minik8s.cluster.operations.up import Result
+    from minik8s.cluster.operations.lifecycle.up import Result
 
 #: An address may never be assigned: the responsible controller may not be installed.
 _ADDRESS_TIMEOUT = 20.0

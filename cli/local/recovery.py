@@ -13,7 +13,8 @@ from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import interrupt, report
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
-from minik8s.cluster.operations import lockouts, storespace
+from minik8s.cluster.operations.health import lockouts
+from minik8s.cluster.operations.recovery import storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
@@ -88,7 +89,7 @@ def _beside_data(options: NameOptions, command: str, *arguments: str, output: Pa
 
 
 def _save(options: BackupSaveOptions) -> None:
-    from minik8s.cluster.operations import backup
+    from minik8s.cluster.operations.recovery import backup
 
     backup.check_target(Home(selection.cluster(options.name)), options.file.absolute())
     home = _beside_data(options, "backup save", output=options.file)
@@ -98,7 +99,7 @@ def _save(options: BackupSaveOptions) -> None:
 
 
 def _restore(options: BackupRestoreOptions) -> None:
-    from minik8s.cluster.operations import backup
+    from minik8s.cluster.operations.recovery import backup
 
     if not options.file.is_file():
         raise ClusterError(f"{options.file}: there is no such file")
@@ -111,7 +112,7 @@ def _restore(options: BackupRestoreOptions) -> None:
 
 
 def _check(options: NameOptions) -> None:
-    from minik8s.cluster.operations import repair
+    from minik8s.cluster.operations.recovery import repair
 
     if problems := _write_problems(Home(selection.cluster(options.name))):
         raise ClusterError("\n".join(problems))
@@ -141,7 +142,7 @@ def _compact(options: NameOptions) -> None:
 
 
 def _repair(options: StoreRepairOptions) -> None:
-    from minik8s.cluster.operations import repair
+    from minik8s.cluster.operations.recovery import repair
 
     home = _beside_data(options, "store repair", f"--from={options.from_}")
     repaired = repair.repair(home, Progress(), options.from_)
@@ -149,7 +150,7 @@ def _repair(options: StoreRepairOptions) -> None:
 
 
 def _reset(options: NameOptions) -> None:
-    from minik8s.cluster.operations import repair
+    from minik8s.cluster.operations.recovery import repair
 
     home = _beside_data(options, "store reset")
     repair.reset(home, Progress())
@@ -160,14 +161,14 @@ def _reset(options: NameOptions) -> None:
 
 
 def _delete(options: StoreDeleteOptions) -> None:
-    from minik8s.cluster.operations import repair
+    from minik8s.cluster.operations.recovery import repair
 
     repair.delete(_beside_data(options, "store delete", "--", *options.keys), options.keys, Progress())
     print(*(f"{key} deleted" for key in options.keys), sep="\n")
 
 
 def _rotate_ca(options: RotateCaOptions) -> None:
-    from minik8s.cluster.operations import rotation
+    from minik8s.cluster.operations.recovery import rotation
 
     home = Home(selection.cluster(options.name))
     others = rotation.rotate(home, Progress(), dry_run=options.dry_run)

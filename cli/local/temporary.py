@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING
 from minik8s.cli.local import _apparmor, faultflags, lifecycle, up_config
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, report, up_options
-from minik8s.cluster.operations import apifaults, temporary
-from minik8s.cluster.operations.up import Result
+from minik8s.cluster.operations import apifaults
+from minik8s.cluster.operations.lifecycle import temporary
+from minik8s.cluster.operations.lifecycle.up import Result
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.environment import isolated
 from minik8s.kubeclient.wire import TransportError

@@ -11,7 +11,7 @@ from minik8s.cluster.state import selection
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ClusterFlags
-    from minik8s.cluster.operations.up import Result, UpOptions
+    from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
     from minik8s.cluster.progress import Progress
     from minik8s.cluster.state.home import Home
     from minik8s.cluster.state.spec import Settings
@@ -23,7 +23,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     The config file's cluster name and manifests are merged into ``options``. Raises ClusterError if the file or a
     flag is invalid.
     """
-    from minik8s.cluster.operations.up import up
+    from minik8s.cluster.operations.lifecycle.up import up
 
     if options.boot:
         from minik8s.cluster.processes import boot
@@ -31,7 +31,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         boot.possible()
     start = up
     if options.config is not None:
-        from minik8s.cluster.operations.launcher import ClusterConfigFile
+        from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 
         configured = ClusterConfigFile(options.config, upstream(options), getattr(options, "kubernetes_version", None))
         if options.name is None and configured.name:

@@ -10,7 +10,7 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import interrupt, update_hub
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.upgrade import upgrade
+from minik8s.cluster.operations.lifecycle.upgrade import upgrade
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home

@@ -11,8 +11,8 @@ from pathlib import Path
 _IMPORTED_AT_START = (
     ("minik8s.apiserver",),
     (
-        "minik8s.cluster.operations.up", "minik8s.cluster.supervisor", "minik8s.cli.cmd.apply", "minik8s.etcd_raft",
-        "minik8s.kubelet", "minik8s.proxy", "cryptography.x509", "yaml",
+        "minik8s.cluster.operations.lifecycle.up", "minik8s.cluster.supervisor", "minik8s.cli.cmd.apply",
+        "minik8s.etcd_raft", "minik8s.kubelet", "minik8s.proxy", "cryptography.x509", "yaml",
     ),
 )  # fmt: skip
 _EXTRA_NICENESS = 10

@@ -21,8 +21,9 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import stalecode, up
-from minik8s.cluster.operations.down import take_down
+from minik8s.cluster.operations.health import stalecode
+from minik8s.cluster.operations.lifecycle import up
+from minik8s.cluster.operations.lifecycle.down import take_down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
@@ -213,7 +214,7 @@ class Course:
 
     def resume(self) -> None:
         """Have the existing cluster run, on the installed code, with all that is in it."""
-        from minik8s.cluster.operations.upgrade import upgrade
+        from minik8s.cluster.operations.lifecycle.upgrade import upgrade
 
         try:
             if not self.is_running:

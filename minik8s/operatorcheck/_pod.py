@@ -9,7 +9,7 @@ import sys
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import containers_of
-from minik8s.cluster.operations import images
+from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

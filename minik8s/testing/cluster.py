@@ -18,9 +18,11 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations import membership, snapshots, temporary
-from minik8s.cluster.operations.status import Status, status_of
-from minik8s.cluster.operations.up import UpOptions
+from minik8s.cluster.operations.health.status import Status, status_of
+from minik8s.cluster.operations.lifecycle import temporary
+from minik8s.cluster.operations.lifecycle.up import UpOptions
+from minik8s.cluster.operations.nodes import membership
+from minik8s.cluster.operations.recovery import snapshots
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
@@ -359,7 +361,7 @@ class Cluster:
     def restore(self, snapshot: snapshots.Snapshot) -> int:
         """Restore all API objects to a snapshot and return how many changed. Components catch up shortly afterwards.
 
-        See :mod:`minik8s.cluster.operations.snapshots` for what is not restored.
+        See :mod:`minik8s.cluster.operations.recovery.snapshots` for what is not restored.
         """
         return self._background.run(snapshots.restore(self._store, snapshot))
 
@@ -386,7 +388,7 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
         if names_no_nodes and not system.LINUX and options.provider != "compose":
             options.hollow_nodes = 1
         return temporary.start(options, progress), []
-    from minik8s.cluster.operations.launcher import ClusterConfigFile
+    from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 
     configured = ClusterConfigFile(config, options.upstream, options.kubernetes_version)
     for note in configured._notes:

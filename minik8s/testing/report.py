@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations.temporary import Temporary
+from minik8s.cluster.operations.lifecycle.temporary import Temporary
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError
 from minik8s.testing.objects import format_event

@@ -15,7 +15,7 @@ import yaml
 from minik8s.cli._kind import action, commands
 from minik8s.cli._kind.main import main
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import launcher
+from minik8s.cluster.operations.lifecycle import launcher
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.conftest import REPOSITORY
@@ -131,7 +131,9 @@ def test_a_failed_create_ends_by_saying_whether_the_logs_remain(kind, monkeypatc
 
     removed = []
     monkeypatch.setattr(launcher, "up", crash)
-    monkeypatch.setattr("minik8s.cluster.operations.kind.down", lambda name, _, purge: removed.append((name, purge)))
+    monkeypatch.setattr(
+        "minik8s.cluster.operations.lifecycle.kind.down", lambda name, _, purge: removed.append((name, purge))
+    )
     code, _, log = kind(f"create cluster --provider supervisor --retain={retain}")
     assert code == 1
     assert removed == ([] if retain else [("kind", True)])

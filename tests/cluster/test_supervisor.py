@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.upgrade import kill_supervisor
+from minik8s.cluster.operations.lifecycle.upgrade import kill_supervisor
 from minik8s.cluster.processes import control
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home

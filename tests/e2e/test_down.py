@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.operations.down import mounts_below
+from minik8s.cluster.operations.lifecycle.down import mounts_below
 from tests.e2e.running import Running
 from tests.waiting import eventually
 

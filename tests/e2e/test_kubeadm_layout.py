@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.operations.down import mounts_below
+from minik8s.cluster.operations.lifecycle.down import mounts_below
 from tests.e2e.running import Running
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long, pytest.mark.binary("kubectl", "iptables")]

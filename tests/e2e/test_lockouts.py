@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import pytest
 
-from minik8s.cluster.operations.status import status_of
+from minik8s.cluster.operations.health.status import status_of
 from minik8s.cluster.state.home import Home
 from tests.e2e import compose_stack
 from tests.waiting import eventually

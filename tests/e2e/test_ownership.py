@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.operations import down
+from minik8s.cluster.operations.lifecycle import down
 from tests.cluster.machines.lan import Lan
 from tests.e2e.notes import CLAIM, POD
 from tests.e2e.running import Running, eventually

@@ -2,7 +2,7 @@
 
 The supervisor does not import the large cryptography library. It runs this short-lived process instead:
 
-    python -m minik8s.cluster.operations.renewal $MK8S_HOME/NAME
+    python -m minik8s.cluster.operations.recovery.renewal $MK8S_HOME/NAME
 
 Components pick up renewed files with their next connection (:mod:`componentbase.auth.tlsfiles`). Some read a CA
 only when they start, so after its renewal the supervisor replaces every process (:func:`mark_processes_outdated`).
@@ -99,7 +99,7 @@ def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
 
 def _run_renewal(home: Home, say: Callable[[str], None]) -> bool:
     """Run the program that renews certificates, and return whether it ran to its end."""
-    command = [sys.executable, "-P", "-m", "minik8s.cluster.operations.renewal", str(home.path)]
+    command = [sys.executable, "-P", "-m", "minik8s.cluster.operations.recovery.renewal", str(home.path)]
     try:
         result = programs.run(command, timeout=_TIMEOUT)
     except OSError as error:

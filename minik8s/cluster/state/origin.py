@@ -1,8 +1,9 @@
 """Determines whether a cluster's directory is where the cluster last ran, or was copied or moved there.
 
 A copy has the original's pid files, addresses and container records. Until ``up`` has given it its own
-(:mod:`cluster.operations.relocation`), nothing may act on them. Earlier versions wrote no ``location`` file; for their
-directories the place is inferred from the pid files, or else from another directory with the same CA and API port.
+(:mod:`cluster.operations.lifecycle.relocation`), nothing may act on them. Earlier versions wrote no ``location`` file;
+for their directories the place is inferred from the pid files, or else from another directory with the same CA and API
+port.
 
 Every command imports this module, so it imports little.
 """

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from minik8s.cluster.operations import lockouts
+from minik8s.cluster.operations.health import lockouts
 from minik8s.etcd_raft.client import EtcdClient
 from tests.apiserver.conftest import Api, http_client
 from tests.apiserver.encryption.test_configuration import OTHER, key

@@ -10,7 +10,7 @@ from minik8s.cli.cmd import apply
 from minik8s.cli.local import joined_node
 from minik8s.cli.root import run
 from minik8s.cli.table import find
-from minik8s.cluster.operations import images
+from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.state.home import Home
 
 

@@ -1,7 +1,7 @@
 """A command's own flag is not taken for the global flag of the same name."""
 
 from minik8s.cli.root import run
-from minik8s.cluster.operations import images
+from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.state.home import Home
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cli.local import readiness
 from minik8s.cli.resource import manifests
-from minik8s.cluster.operations.up import Result
+from minik8s.cluster.operations.lifecycle.up import Result
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster

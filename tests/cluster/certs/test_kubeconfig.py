@@ -9,7 +9,7 @@ import yaml
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations.down import down
+from minik8s.cluster.operations.lifecycle.down import down
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory

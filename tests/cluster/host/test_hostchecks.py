@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cli.local import doctor
 from minik8s.cluster.host import hostchecks, remedies
-from minik8s.cluster.operations import up
+from minik8s.cluster.operations.lifecycle import up
 from minik8s.cluster.providers.compose import provision
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import optional

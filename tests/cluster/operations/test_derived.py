@@ -7,7 +7,9 @@ import pytest
 
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations import _derived, rejoin, repair
+from minik8s.cluster.operations._rewrites import keyobjects
+from minik8s.cluster.operations.nodes import rejoin
+from minik8s.cluster.operations.recovery import repair
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -45,7 +47,7 @@ def snapshot(home):
         JOIN_TOKEN: {},
         TOKEN: {
             "metadata": {"name": "ci", "namespace": "team", "annotations": account},
-            "type": _derived.TOKEN_TYPE,
+            "type": keyobjects.TOKEN_TYPE,
             "data": {"token": b64encode(forged.encode()).decode(), "ca.crt": encoded},
         },
     }

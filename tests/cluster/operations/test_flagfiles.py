@@ -4,7 +4,7 @@ import json
 import shutil
 from pathlib import Path
 
-from minik8s.cluster.operations import _flagfiles
+from minik8s.cluster.operations._rewrites import userfiles
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -18,10 +18,10 @@ def test_a_backups_copies_name_each_other_wherever_it_is_restored(tmp_path):
     for place in ("a b", "saved again"):
         restored = Home("shop", tmp_path / place)
         restored.create()
-        _flagfiles.embed(spec, saved, str(saved.path), restored.path / "flag-files", Progress())
+        userfiles.embed(spec, saved, str(saved.path), restored.path / "flag-files", Progress())
         (tmp_path / "hook.key").unlink(missing_ok=True)
         shutil.rmtree(saved.path, ignore_errors=True)
-        _flagfiles.relocate(spec, restored, str(saved.path), Progress(), is_copy=False)
-        hook = json.loads(_flagfiles.path_of(spec, restored, "--audit-webhook-config-file").read_text())
+        userfiles.relocate(spec, restored, str(saved.path), Progress(), is_copy=False)
+        hook = json.loads(userfiles.path_of(spec, restored, "--audit-webhook-config-file").read_text())
         assert Path(hook["users"][0]["user"]["client-key"]).read_text() == "the key"
         saved = restored

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import orjson
 
-from minik8s.cluster.operations import _localize
+from minik8s.cluster.operations._rewrites import localize
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -14,7 +14,7 @@ NODE = {"spec": {"podCIDR": "10.64.128.0/24", "podCIDRs": ["10.64.128.0/24", "fd
 
 def changes(objects: dict[str, dict], slot: int, former: str = "") -> dict[str, dict]:
     values = {f"/registry/{key}": orjson.dumps(value) for key, value in objects.items()}
-    changed = _localize.changes(values, Spec("demo", slot=slot), HOME, former)
+    changed = localize.changes(values, Spec("demo", slot=slot), HOME, former)
     return {key.removeprefix("/registry/"): orjson.loads(value) for key, value in changed.items()}
 
 

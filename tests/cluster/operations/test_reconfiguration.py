@@ -8,7 +8,8 @@ import pytest
 
 from minik8s.apiserver.encryption import _offline, configuration
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _reconfiguration, repair
+from minik8s.cluster.operations._phases import reconfiguration
+from minik8s.cluster.operations.recovery import repair
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -52,14 +53,14 @@ def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_
     flag = f"--encryption-provider-config={tmp_path}/keys"
     stored.settings["flags"] = {"apiserver": [flag]}
     [keys] = write_keys(tmp_path / "keys", key("one"), IDENTITY)
-    _reconfiguration.check(stored, None, home, QUIET, is_requested=True)
+    reconfiguration.check(stored, None, home, QUIET, is_requested=True)
     spec = copy.deepcopy(stored)
-    assert not _reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
+    assert not reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
 
     write_keys(tmp_path / "keys", key("one"))
     with pytest.raises(ClusterError, match=f"cannot read 1 of the stored objects, such as {KEY}"):
-        _reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
-    assert _reconfiguration.check(spec, stored, home, QUIET, is_requested=False) == {flag}
+        reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
+    assert reconfiguration.check(spec, stored, home, QUIET, is_requested=False) == {flag}
     with pytest.raises(ClusterError, match="cannot decrypt the snapshot's copy"):
         repair.restore_snapshot(home, {KEY: keys.seal(VALUE, KEY.encode())}, [], QUIET)
 
@@ -88,5 +89,5 @@ def test_a_component_refuses_its_flags_and_files_without_being_started(tmp_path,
     spec = copy.deepcopy(stored)
     spec.settings["flags"] = {component: flags.replace("FILE", str(tmp_path / "file")).split()}
     with pytest.raises(ClusterError, match=f"^{component}.* nothing was changed: .*{error}"):
-        _reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
+        reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
     assert not home.path.exists()

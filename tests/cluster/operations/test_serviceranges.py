@@ -8,7 +8,7 @@ from cryptography import x509
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import packetfilter
-from minik8s.cluster.operations import _serviceranges
+from minik8s.cluster.operations._phases import serviceranges
 from minik8s.cluster.planning.config import podnetwork
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.options import UpOptions
@@ -27,7 +27,7 @@ COMPOSE = {"bridged": False, "settings": {"compose": {"MK8S_SUBNET_PREFIX": "10.
 def chosen(folder, text, subnet=None, **fields):
     spec = Spec("demo", **fields)
     options = UpOptions(service_cidr=text, subnet=subnet)
-    _serviceranges.choose(spec, Home("demo", folder), options, Progress(quiet=True))
+    serviceranges.choose(spec, Home("demo", folder), options, Progress(quiet=True))
     return spec
 
 
@@ -80,9 +80,9 @@ def test_unusable_range_is_refused(tmp_path, text, fields, error):
 
 def test_existing_cluster_takes_its_own_range_and_no_other():
     earlier = Spec.from_dict({"name": "earlier"})
-    _serviceranges.require_unchanged(earlier, UpOptions(service_cidr="10.96.0.0/16"))
+    serviceranges.require_unchanged(earlier, UpOptions(service_cidr="10.96.0.0/16"))
     with pytest.raises(ClusterError, match=r"made with the Service range 10\.96\.0\.0/16"):
-        _serviceranges.require_unchanged(earlier, UpOptions(service_cidr=CHOSEN))
+        serviceranges.require_unchanged(earlier, UpOptions(service_cidr=CHOSEN))
 
 
 def test_compose_certifies_the_range_and_refuses_another_with_the_line_that_mends_it(tmp_path, monkeypatch, capsys):

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations.up import UpOptions
+from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _allocation
 from minik8s.cluster.state.home import Home

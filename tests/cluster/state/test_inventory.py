@@ -10,7 +10,8 @@ from unittest import mock
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import datadirs, down, relocation
+from minik8s.cluster.operations.lifecycle import down, relocation
+from minik8s.cluster.operations.recovery import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home

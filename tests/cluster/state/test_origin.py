@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import relocation
-from minik8s.cluster.operations.down import take_down
+from minik8s.cluster.operations.lifecycle import relocation
+from minik8s.cluster.operations.lifecycle.down import take_down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory, origin, pidfile
 from minik8s.cluster.state.home import Home

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from minik8s.cluster.operations import _archive
+from minik8s.cluster.operations.recovery import _archive
 from minik8s.componentbase.host import imagecache
 from minik8s.kubelet.cri.native.imagestore import _layers
 from minik8s.kubelet.cri.native.imagestore.archive import opened

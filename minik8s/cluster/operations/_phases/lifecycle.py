@@ -2,7 +2,7 @@
 
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.deadline import STALL_TIMEOUT
-from minik8s.cluster.operations import down
+from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -14,7 +14,8 @@ def stop(home: Home, progress: Progress) -> None:
 
 def start(home: Home, progress: Progress) -> None:
     """Resume this machine's part of a cluster, as ``mk8s up`` does."""
-    from minik8s.cluster.operations import joining, up  # slow, and a restore needs them only after a failure
+    from minik8s.cluster.operations.lifecycle import up
+    from minik8s.cluster.operations.nodes import joining  # slow, and a restore needs them only after a failure
 
     spec = Spec.load(home)
     if spec.host_is_node:

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import firewall, network, overlaps
-from minik8s.cluster.operations import _serviceranges
+from minik8s.cluster.operations._phases import serviceranges
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _allocation, ownership
@@ -43,7 +43,7 @@ def create(home, settings=None, **options):
     """Choose a new cluster's ranges as ``up`` does. Return its spec, and what was said."""
     output = io.StringIO()
     spec = Spec(home.name, settings=settings or {})
-    _serviceranges.choose(spec, home, UpOptions(**options), Progress(output))
+    serviceranges.choose(spec, home, UpOptions(**options), Progress(output))
     _allocation._allocate_subnet(spec, home, [], set(), UpOptions(**options), Progress(output))
     return spec, output.getvalue()
 

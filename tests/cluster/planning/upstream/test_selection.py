@@ -3,9 +3,9 @@
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import flags
-from minik8s.cluster.operations.desiredspec import desired_spec
-from minik8s.cluster.operations.up import UpOptions
+from minik8s.cluster.operations.lifecycle import flags
+from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
+from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.planning.config import loader, settings, upstreamflag
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.spec import Spec

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.up import UpOptions, up
+from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._kubeadm import checks, staticpods
 from minik8s.cluster.state import inventory

@@ -1,0 +1,1 @@
+"""Computes what must be rewritten when a cluster's keys, directory or subnet change."""

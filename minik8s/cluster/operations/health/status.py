@@ -1,0 +1,218 @@
+"""``mk8s status``: every process with its pid, port, health and memory, and the nodes as the API server sees them."""
+
+import asyncio
+import os
+from dataclasses import asdict, dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from minik8s.apimachinery import hollow
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import overlaps
+from minik8s.cluster.machines import adoption, storepeers
+from minik8s.cluster.operations import _machines, faults
+from minik8s.cluster.operations._phases import journal
+from minik8s.cluster.operations.health import _crashes, lockouts, stalecode
+from minik8s.cluster.operations.health.readiness import is_ready
+from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
+from minik8s.cluster.planning.parts import NODE_COMPONENTS
+from minik8s.cluster.planning.upstream import selection
+from minik8s.cluster.processes import snapshotschedule
+from minik8s.cluster.providers.interface import Provider, Row
+from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state import disk
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.selection import CLONE_VARIABLE
+from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
+
+if TYPE_CHECKING:
+    from minik8s.cluster.operations._machines import Machine
+
+_TIMEOUT = 10.0
+#: Seconds within which a process with a bad flag exits.
+_CRASH_AGE = 10.0
+
+
+@dataclass
+class NodeRow:
+    name: str
+    ready: bool
+    address: str
+    pod_cidr: str
+
+
+@dataclass
+class Status:
+    cluster: str
+    folder: str
+    kubeconfig: str
+    processes: list[Row] = field(default_factory=list)
+    nodes: list[NodeRow] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    without: str = ""
+    #: Hollow nodes are counted here, and not listed in ``nodes``.
+    hollow_nodes: int = 0
+    hollow_nodes_ready: int = 0
+    #: The components that ``mk8s pause`` has stopped, and the nodes that ``mk8s partition`` has cut off.
+    paused: list[str] = field(default_factory=list)
+    partitioned: list[str] = field(default_factory=list)
+    #: Empty unless other machines may join. The count leaves out an external etcd, and is None if it is unknown here.
+    machines: "list[Machine]" = field(default_factory=list)
+    spare_control_planes: int | None = None
+    snapshots: str = ""
+    #: Unlike problems, these leave the cluster healthy.
+    warnings: list[str] = field(default_factory=list)
+
+    @property
+    def healthy(self) -> bool:
+        return (
+            not self.problems
+            and all(row.health == "ok" for row in self.processes)
+            and all(node.ready for node in self.nodes)
+            and self.hollow_nodes_ready == self.hollow_nodes
+        )
+
+    def as_dict(self) -> dict[str, Any]:
+        return {"healthy": self.healthy, **asdict(self)}
+
+
+def status(name: str) -> Status:
+    """Collect the status of a cluster's processes and nodes. Raises ClusterError if the cluster does not exist."""
+    return status_of(Home(name))
+
+
+def status_of(home: Home) -> Status:
+    """Like :func:`status`, for a cluster in any folder."""
+    provider = provider_of(home)
+    report = provider.in_network(lambda: asyncio.run(collect(home)))
+    report.warnings += network_overlaps(provider)
+    return report
+
+
+def network_overlaps(provider: Provider) -> list[str]:
+    """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
+    is_in_container = CLONE_VARIABLE in os.environ
+    return [] if is_in_container else overlaps.problems(provider.spec)
+
+
+async def collect(home: Home) -> Status:
+    """Probe a cluster's processes and list its nodes. For a rootless cluster, call this in its network namespace."""
+    provider = provider_of(home)
+    spec = provider.spec
+    kubeconfig = home.kubeconfig if home.exists() else provider.kubeconfig
+    report = Status(home.name, str(kubeconfig.parent), str(kubeconfig), without=provider.limitations)
+    if full_disk := provider.disk_problem():
+        report.problems.append(full_disk)
+    report.problems += journal.unfinished(home)
+    if not provider.is_running():
+        report.problems.append(f"not running; start it with: {provider.start_command}")
+        return report
+
+    report.processes = await provider.health(_faults(home, report), report.problems)
+    is_api_reachable = LOAD_BALANCER not in report.paused and not set(spec.api_names) <= set(report.paused)
+    if is_api_reachable:
+        report.nodes = await _nodes(provider, report)
+    if spec.node_names and not report.nodes and not report.problems:
+        report.problems.append("no node has registered")
+    members = [row for row in report.processes if row.name in spec.members and row.name not in report.paused]
+    crashing = [row for row in members if row.restarts and row.health != "ok"]
+    damage = _damaged_members(home, crashing) if crashing else []
+    causes = damage + [str(lockout) for lockout in (await lockouts.find(provider) if is_api_reachable else ())]
+    report.problems += causes if causes or full_disk else _crash_loops(provider, report)  # they also end components
+    if spec.admits_machines:
+        await _add_machines(report, home, spec)
+    if spec.has_upstream_binaries:
+        _add_upstream(report, spec)
+    report.snapshots = snapshotschedule.describe(spec, home, report.problems)
+    if (stale := stalecode.warning(home)) and stale not in report.problems:
+        report.warnings.append(stale)
+    return report
+
+
+def _crash_loops(provider: Provider, report: Status) -> list[str]:
+    """Quote the log of each component that keeps being restarted, and is down again or has only just started."""
+    problems = []
+    for row in report.processes:
+        is_crashing = row.restarts > 1 and row.age < _CRASH_AGE
+        if is_crashing and row.health != "ok":
+            for line in lockouts.last_lines(provider, row.name, 1):
+                cause = f"{row.name} has exited {row.restarts} times; its log ends with: {line}"
+                problems.append(f"{cause}\n  {_crashes.advice(provider, row.name, line)}")
+    return problems
+
+
+async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
+    store_problems = await storepeers.problems(home, spec, is_running=True)
+    report.problems += store_problems
+    if store_problems or (report.problems and not report.nodes):
+        return
+    nodes = [(node.name, node.address, node.ready) for node in report.nodes]
+    try:
+        async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
+            report.machines, report.spare_control_planes = await _machines.survey(home, spec, client, nodes)
+            report.problems += await _machines.clock_problems(spec, client)
+            report.problems += [] if spec.is_worker else await adoption.refusals(client)
+    except (ApiError, TransportError) as error:
+        report.problems.append(f"cannot list the machines: {str(error) or type(error).__name__}")
+    for machine in report.machines:
+        if machine.role == _machines.CONTROL_PLANE and not machine.ready:
+            removal = f"mk8s node remove {machine.name} --name {home.name}"
+            report.problems.append(f"control plane {machine.name} is not ready; if it is lost for good: {removal}")
+
+
+def _damaged_members(home: Home, rows: list[Row]) -> list[str]:
+    from minik8s.cluster.operations.recovery import repair
+
+    try:
+        reasons = {row.name: repair.damage_of(home, row.name) for row in rows if row.health != "ok"}
+    except (ClusterError, OSError) as error:
+        return [f"cannot examine the store: {disk.explain(error, home)}"]
+    return [repair.describe_damage(home, member, reason) for member, reason in reasons.items() if reason]
+
+
+def _add_upstream(report: Status, spec: Spec) -> None:
+    programs = selection.programs(spec)
+    for row in report.processes:
+        row.upstream = programs.get(row.name, "")
+    report.without = "\n".join(filter(None, [report.without, selection.limitations(spec)]))
+
+
+def _faults(home: Home, report: Status) -> dict[str, str]:
+    """Record paused components and partitioned nodes. Return the health of the processes that cannot answer a probe."""
+    report.paused = faults.paused(home)
+    report.partitioned = faults.partitioned(home)
+    flag = "" if home.name == "default" else f" --name {home.name}"
+    report.problems += [f"{name} is paused; to undo: mk8s resume {name}{flag}" for name in report.paused]
+    cut_off: dict[str, str] = {}
+    for node in report.partitioned:
+        report.problems.append(f"{node} is partitioned; to undo: mk8s partition --heal {node}{flag}")
+        cut_off |= {f"{component}-{node}": "partitioned" for component in NODE_COMPONENTS}
+    return cut_off | dict.fromkeys(report.paused, "paused")
+
+
+async def _nodes(provider: Provider, report: Status) -> list[NodeRow]:
+    """List the real nodes, and count the hollow ones in the report. A failure becomes one of the report's problems."""
+    spec = provider.spec
+    kubeconfig = provider.kubeconfig if is_control_plane(spec) else nodes_kubeconfig(spec, provider.home)
+    try:
+        async with Client(Config.load(str(kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
+            async with asyncio.timeout(_TIMEOUT):
+                node_list = await client.resource("v1", "nodes").list()
+    except (ApiError, TransportError, TimeoutError) as error:
+        from minik8s.cluster.certs import validity  # slow to import
+
+        report.problems.append(f"the API server does not answer: {str(error) or type(error).__name__}")
+        if clock_problem := validity.of_cluster(provider.home.pki, report.cluster):
+            report.problems.append(clock_problem)
+        return []
+    rows = []
+    for node in node_list["items"]:
+        if hollow.LABEL in (node["metadata"].get("labels") or {}):
+            report.hollow_nodes += 1
+            report.hollow_nodes_ready += is_ready(node)
+            continue
+        addresses = node.get("status", {}).get("addresses") or []
+        address = next((entry["address"] for entry in addresses if entry["type"] == "InternalIP"), "")
+        pod_cidrs = ",".join(node.get("spec", {}).get("podCIDRs") or [])
+        rows.append(NodeRow(node["metadata"]["name"], is_ready(node), address, pod_cidrs))
+    return rows

@@ -1,0 +1,1 @@
+"""Creates, starts, upgrades and stops a cluster. Start at :mod:`.up`."""

@@ -1,0 +1,92 @@
+"""What ``mk8s up`` does before it resumes a cluster, so that machines can boot in any order and with any clock.
+
+The waits have no end unless the user sets one. They do not hold the cluster's lock, so that ``mk8s down`` and
+``mk8s store reset`` work while a boot unit waits.
+"""
+
+import math
+import time
+from collections.abc import Callable
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.operations.lifecycle import relocation, up
+from minik8s.cluster.processes import boot, control
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import failure
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase import wait
+
+_POLL_SECONDS = 1.0
+
+
+def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchanged: bool) -> None:
+    """Wait for a plausible clock and, if ``up`` leaves the cluster unchanged, for the machines that this one needs."""
+    spec = Spec.load(home)
+    if spec.uses_compose:
+        return
+    try:
+        if boot.BOOTED.is_dir() and boot.update(home):
+            progress.done(f"{boot.unit(home)} now tries again if the start fails")
+    except (ClusterError, OSError) as error:
+        progress.note(f"{boot.unit(home)} is not up to date: {error}")
+    _await_clock(home, spec, progress, timeout)
+    if is_unchanged and spec.has_external_etcd:
+        from minik8s.cluster.operations.nodes import settingssync  # a cluster on one machine does not need this import
+
+        settingssync.await_external_etcd(spec, progress, timeout or math.inf)
+    elif is_unchanged and (spec.host_is_node or spec.admits_machines):
+        _await_machines(home, spec, progress, timeout)
+
+
+def _await_clock(home: Home, spec: Spec, progress: Progress, timeout: float | None) -> None:
+    authority = home.pki / "ca.crt"
+    if authority.exists() and time.time() < authority.stat().st_mtime:  # spares other starts a slow import
+        from minik8s.cluster.certs import validity
+
+        def awaited() -> str:
+            problem = validity.implausible_clock(home.pki, may_redate=not spec.host_is_node)
+            return problem and f"the clock: {problem}"
+
+        _wait(awaited, progress, timeout)
+
+
+def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float | None) -> None:
+    """If other machines are missing, start this one's processes, which the others may need, and wait."""
+    import asyncio
+
+    from minik8s.cluster.operations import _machines, faults
+    from minik8s.cluster.operations.nodes import joining
+
+    def awaited() -> str:
+        with failure.exclusively(home, progress.note):
+            if not control.supervisor_alive(home) and not control.guard_alive(home):
+                raise ClusterError(f"cluster {home.name} was stopped while it waited for other machines")
+        return asyncio.run(_machines.awaited(home, Spec.load(home)))
+
+    if not asyncio.run(_machines.awaited(home, spec)):
+        return
+    with failure.exclusively(home, progress.note):
+        spec = Spec.load(home)
+        if spec.host_is_node:
+            faults.end_all(home, progress)
+            joining.launch(home, spec, progress)
+        else:
+            relocation.claim(home, spec, progress)
+            up.start(up.UpOptions(home.name), home, spec, progress, network.netns_error())
+        ports.release()
+    try:
+        _wait(awaited, progress, timeout)
+    except (ClusterError, KeyboardInterrupt):
+        if control.supervisor_alive(home):
+            progress.note(f"this machine keeps trying; to stop it: mk8s down --keep-data --name {home.name}")
+        raise
+
+
+def _wait(awaited: Callable[[], str], progress: Progress, timeout: float | None) -> None:
+    """Say what ``awaited`` returns, and wait until it returns nothing."""
+    if what := awaited():
+        progress.note(f"waiting for {what}")
+        if not wait.until(lambda: not awaited(), timeout, _POLL_SECONDS):
+            raise ClusterError(f"timed out waiting for {what}")

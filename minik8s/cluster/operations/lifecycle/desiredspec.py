@@ -1,0 +1,158 @@
+"""Computes the spec that ``mk8s up`` aims for, from its options and the stored spec."""
+
+from pathlib import Path
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import dockerhost
+from minik8s.cluster.host.networking import ipv6
+from minik8s.cluster.operations.nodes import membership
+from minik8s.cluster.planning import hollow
+from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.planning.upstream import checks, selection
+from minik8s.cluster.state.spec import RUNTIMES, Spec
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux.privileges import has_root
+
+
+def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error: str) -> Spec:
+    """Return the spec of a new cluster, or ``stored`` as the options change it.
+
+    ``netns_error`` says why nodes cannot have network namespaces; it is empty if they can. Raise ClusterError for a
+    change that an existing cluster does not allow.
+    """
+    _merge_hollow_settings(options, stored)
+    _check_system(options, stored)
+    _resolve_layout(name, options, stored)
+    if stored is None:
+        _resolve_runtime(options)
+        _check_dual_stack(options, netns_error)
+        spec = _new_spec(name, options, netns_error)
+    else:
+        _check_changes(name, options, stored, netns_error)
+        spec = _grown_spec(options, stored)
+    _merge_upstream(spec, options.upstream)
+    return spec
+
+
+def _merge_upstream(spec: Spec, requested: dict[str, str]) -> None:
+    """Apply ``--upstream`` to the spec, which has the setting only while a component is upstream's."""
+    binaries = spec.settings.pop("upstream", {})
+    if requested:
+        checks.check_names(spec, list(requested))
+        binaries = selection.merged(binaries, requested)
+    if binaries:
+        spec.settings["upstream"] = binaries
+
+
+def _merge_hollow_settings(options: UpOptions, stored: Spec | None) -> None:
+    if options.hollow_nodes is None and not options.has_hollow_settings:
+        return
+    previous = stored.settings.get("hollow", {}) if stored else {}
+    options.settings["hollow"] = hollow.merged(previous, options.settings.get("hollow", {}), options.hollow_nodes)
+
+
+def _check_system(options: UpOptions, stored: Spec | None) -> None:
+    """Raise ClusterError if real nodes are wanted where no container can run. Hollow nodes replace the default node."""
+    if system.LINUX:
+        return
+    has_default_node = stored is None and options.nodes is None
+    if has_default_node and options.has_hollow_settings:
+        options.nodes = 0
+    elif has_default_node or options.nodes or (stored and stored.node_names):
+        raise ClusterError(system.NO_CONTAINERS)
+    if options.runtime not in (None, "native") or options.endpoint:
+        raise ClusterError(system.NO_CONTAINERS)
+
+
+def _resolve_layout(name: str, options: UpOptions, stored: Spec | None) -> None:
+    """Store the layout in the settings. Its store runs in a pod, so the cluster has no member of its own."""
+    if options.layout not in (None, "kubeadm"):
+        raise ClusterError(f"--layout {options.layout}: use kubeadm, or leave it out")
+    if stored and options.layout and not stored.has_kubeadm_layout:
+        raise ClusterError(
+            f"cluster {name} was made without --layout; choose another --name, or take it down with its data: "
+            f"mk8s down --name {name} --purge"
+        )
+    layout = stored.settings.get("layout") if stored else options.layout
+    if not layout:
+        return
+    if options.etcd not in (None, 1):
+        raise ClusterError("--layout kubeadm has one control-plane node, with one store member in a pod")
+    options.settings["layout"] = layout
+    options.etcd = None
+
+
+def _resolve_runtime(options: UpOptions) -> None:
+    """Derive the runtime from its endpoint, or Docker's endpoint from the environment, and check the pair."""
+    if options.runtime == "docker":
+        options.endpoint = dockerhost.resolve(options.endpoint or "") or None
+        return
+    endpoint = options.endpoint
+    if not endpoint:
+        return
+    options.runtime = options.runtime or "containerd"
+    if options.runtime != "containerd":
+        raise ClusterError(f"--container-runtime-endpoint is for --runtime containerd or docker, not {options.runtime}")
+    if not endpoint.startswith("unix:///") or not Path(endpoint.removeprefix("unix://")).is_socket():
+        raise ClusterError(f"--container-runtime-endpoint {endpoint}: want unix:// and the path of a socket")
+
+
+def _check_dual_stack(options: UpOptions, netns_error: str) -> None:
+    if not options.settings.get("dual"):
+        return
+    if netns_error:
+        raise ClusterError(f"networking.ipFamily: dual needs nodes with networks of their own, and {netns_error}")
+    if missing := ipv6.missing():
+        raise ClusterError(f"networking.ipFamily: dual is impossible here: {missing}")
+
+
+def _new_spec(name: str, options: UpOptions, netns_error: str) -> Spec:
+    default_members = 0 if options.has_kubeadm_layout else 1
+    return Spec(
+        name=name,
+        nodes=1 if options.nodes is None else options.nodes,
+        etcd=default_members if options.etcd is None else options.etcd,
+        apiservers=1 if options.apiservers is None else options.apiservers,
+        runtime=options.runtime or "native",
+        endpoint=options.endpoint or "",
+        bridged=not netns_error,
+        settings=options.settings,
+        rootless=not netns_error and not has_root(),
+    )
+
+
+def _check_changes(name: str, options: UpOptions, stored: Spec, netns_error: str) -> None:
+    """Raise ClusterError if the options, or this host, would change what is fixed when a cluster is created."""
+    if stored.host_is_node:
+        raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {name} resumes it")
+    purge = f"take it down with its data: mk8s down --name {name} --purge"
+    has_default_engine = stored.runtime == "docker" and not stored.endpoint
+    endpoint = RUNTIMES["docker"] if has_default_engine and options.endpoint else stored.endpoint
+    for flag, requested, current in (
+        ("--etcd", options.etcd, stored.etcd),
+        ("--runtime", options.runtime, stored.runtime),
+        ("--container-runtime-endpoint", options.endpoint, endpoint),
+    ):
+        if requested is not None and requested != current:
+            raise ClusterError(f"cluster {name} was made with {flag} {current or 'none'}; to change that {purge}")
+    if options.settings.get("dual", stored.dual) != stored.dual:
+        families = "IPv4 and IPv6" if stored.dual else "IPv4 alone"
+        raise ClusterError(f"cluster {name} was made with {families}; to change networking.ipFamily {purge}")
+    if stored.bridged and netns_error:
+        raise ClusterError(f"the nodes of cluster {name} have networks of their own, and now {netns_error}")
+    node_count = len(stored.node_names)
+    if options.nodes is not None and options.nodes < node_count:
+        raise ClusterError(
+            f"cluster {name} has {node_count} nodes; up cannot remove nodes, use: "
+            f"mk8s node remove {stored.node_names[-1]} --name {name}"
+        )
+
+
+def _grown_spec(options: UpOptions, stored: Spec) -> Spec:
+    node_count = len(stored.node_names) if options.nodes is None else options.nodes
+    nodes, membership_settings = membership.scale_up(stored, node_count)
+    apiservers = stored.apiservers if options.apiservers is None else options.apiservers
+    if apiservers > 0:  # up only adds; Spec refuses what is out of range
+        apiservers = max(apiservers, stored.apiservers)
+    settings = stored.settings | membership_settings | options.settings
+    return Spec.from_dict({**stored.as_dict(), "nodes": nodes, "apiservers": apiservers, "settings": settings})

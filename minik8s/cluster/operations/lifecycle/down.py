@@ -1,0 +1,210 @@
+"""``mk8s down``: stops a cluster and removes all but its data from the host. ``--purge`` removes the data too."""
+
+import contextlib
+import os
+import shlex
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import kubeconfig
+from minik8s.cluster.host.networking import network
+from minik8s.cluster.operations import faults
+from minik8s.cluster.operations.lifecycle import orphans
+from minik8s.cluster.operations.recovery.datadirs import put_aside
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import registry, teardown
+from minik8s.cluster.providers.teardown import start_removing_pods, wait_for_pod_removal
+from minik8s.cluster.state import failure, inventory, origin
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory, Kind
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux.privileges import has_root
+
+_T = TypeVar("_T")
+
+#: Seconds; the default of a pod's terminationGracePeriodSeconds.
+GRACE_PERIOD = 30.0
+#: The directory in ``$MK8S_HOME`` with the clusters that were set aside, each under the time of that.
+_ASIDE = ".replaced"
+
+
+def down(name: str, progress: Progress, *, purge: bool = False, grace_period: float | None = None) -> bool:
+    """Stop a cluster and, with ``purge``, delete its data. Return False if there was nothing to do.
+
+    Pods get at most ``grace_period`` seconds to stop: by default 30, and none with ``purge``.
+    """
+    home = Home(name)
+    if grace_period is not None and _runs_under_compose(home):
+        progress.note("--grace-period has no effect under Compose")
+    if purge:
+        grace_period = grace_period or None
+    elif grace_period is None:
+        grace_period = GRACE_PERIOD
+    with failure.explained(home):
+        if not inventory.is_cluster(home):
+            if home.exists():  # some other program's cluster.json
+                return False
+            if not registry.clone_of(home):
+                return remove_orphan(home, progress)
+            faults.resume_all(home)
+            return registry.provider_of(home).shut_down(progress, grace_period, purge=purge)
+        with failure.exclusively(home, progress.note):
+            return take_down(home, progress, purge=purge, grace_period=grace_period)
+
+
+def _runs_under_compose(home: Home) -> bool:
+    return (home.path / "compose").is_dir() or bool(registry.clone_of(home))
+
+
+def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: float | None = None) -> bool:
+    """Stop a cluster like :func:`down`, but by default at once. The caller holds the cluster's lock."""
+    if registry.clone_of(home):  # the directory holds no cluster, and the clone's is another
+        return False
+    spec = Spec.load(home) if home.exists() else None
+    is_rootless = spec.rootless if spec else None
+    if _is_unclaimed_copy(home) or is_set_aside(home):  # it has only files: processes, links and contexts are another's
+        if purge:
+            with_pod_owners(home, lambda: _purge(home, progress), is_rootless=is_rootless)
+        return purge
+    if purge and spec and spec.has_external_etcd:
+        from minik8s.cluster.operations.nodes import settingssync
+
+        settingssync.release(spec, home)
+    if spec and home.processes_recorded() and (former := origin.former(home.path)):
+        _clean_up_former_place(home, spec, former, progress)
+    return with_pod_owners(home, lambda: _take_down(home, progress, grace_period, purge=purge), is_rootless=is_rootless)
+
+
+def _is_unclaimed_copy(home: Home) -> bool:
+    if not origin.former(home.path):
+        return False
+    contents = Inventory(home)
+    return bool(origin.original(home.path) or (contents.links and contents.is_duplicate()))
+
+
+def set_aside(home: Home) -> Path:
+    """Move a stopped cluster's directory out of the way, and return its new path. The caller holds the lock."""
+    try:
+        return put_aside(home.path, home.path.parent / _ASIDE)
+    except OSError as error:  # a mount point, for example
+        raise ClusterError(
+            f"cannot set {home.path} aside ({error.strerror}), so the stopped cluster's data stays there; "
+            f"to delete it: {purge_command(home.path)}"
+        ) from None
+
+
+def is_set_aside(home: Home) -> bool:
+    """Return whether :func:`set_aside` moved the cluster here, and it has not run since."""
+    return home.path.parent.parent.name == _ASIDE and bool(origin.former(home.path))
+
+
+def purge_command(directory: Path) -> str:
+    return f"MK8S_HOME={shlex.quote(str(directory.parent))} mk8s down --name {directory.name} --purge"
+
+
+def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | None = None, member: int = 0) -> _T:
+    """Run ``work``; for a rootless cluster, in the user namespace in which the files of its pods' users are ours.
+
+    ``is_rootless`` is None if the cluster's spec is not at hand. ``member`` is as for ``rootless.inside``.
+    """
+    if is_rootless is not False and system.LINUX and (is_rootless or not has_root()):
+        from minik8s.cluster.host.networking import rootless
+
+        with contextlib.suppress(rootless.RootlessUnavailable):
+            return rootless.inside(home, work, member=member)
+    return work()
+
+
+def _take_down(home: Home, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
+    may_be_a_copy = not origin.is_known(home.path)
+    faults.resume_all(home)  # the others need a working API server and store to stop in order
+    was_running = registry.provider_of_remains(home).shut_down(progress, grace_period, purge=purge)
+    if purge and home.path.exists():
+        if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
+            kubeconfig.forget(home)
+        _purge(home, progress)
+    elif was_running and home.exists() and not origin.former(home.path):
+        with contextlib.suppress(OSError):  # a full disk must not fail the shutdown
+            inventory.record(home)  # the user may have mounted a disk since `up`
+    return was_running or purge
+
+
+def _purge(home: Home, progress: Progress) -> None:
+    if home.temporary:
+        remove_folder(home.path)
+        return
+    for note in Inventory(home).remove(added_to=kubeconfig.release_added(home)):
+        progress.note(note)
+
+
+def remove_orphan(home: Home, progress: Progress) -> bool:
+    """Remove the processes, pods and network of a deleted cluster that was in ``home``. Return whether it had any."""
+    orphan = orphans.of(home)
+    if orphan is None:
+        return False
+    spec = orphan.spec()
+
+    def remove_processes() -> list[str]:
+        orphans.kill(orphan)
+        problems = []
+        for runtime in dict.fromkeys(["native", spec.runtime]):
+            spec.runtime = runtime
+            problems += wait_for_pod_removal(start_removing_pods(spec, orphan.home, spec.node_names, even_if_gone=True))
+        return problems
+
+    member = min((record.pid for _, record in orphan.processes), default=0)
+    problems = with_pod_owners(home, remove_processes, member=member)
+    problems += network.remove(spec, str(orphan.home.path)) if spec.bridged else []
+    teardown.require_removed(problems)
+    for place in orphan.places():
+        contents = Inventory(place)
+        contents.unmount()
+        has_data = "etcd" in contents.entries or {Kind.CONFIG, Kind.VOLUME} & set(contents.entries.values())
+        if not has_data:  # only the mount points that `rm` could not delete, and what was written since
+            with_pod_owners(place, partial(_purge, place, progress))
+    progress.done(f"removed the processes, pods and network of the deleted cluster {home.name}")
+    return True
+
+
+def _clean_up_former_place(home: Home, spec: Spec, former: str, progress: Progress) -> None:
+    """Stop a cluster that was moved while it ran, and remove what is named after its former directory."""
+    faults.resume_all(home)
+    teardown.stop_processes(home, progress, at_once=False)
+    problems = wait_for_pod_removal(start_removing_pods(spec, Home.at(former), spec.node_names, even_if_gone=True))
+    if spec.bridged and not spec.rootless:
+        problems += network.remove(spec, former)
+    for problem in problems:
+        progress.note(f"left behind by the cluster in {former}: {problem}")
+
+
+def unmount(folder: Path) -> None:
+    """Lazily unmount everything mounted under ``folder``."""
+    for _ in range(3):
+        mounts = mounts_below(folder)
+        for mount in reversed(mounts):
+            with contextlib.suppress(OSError):  # it went with its parent, or the caller finds it
+                syscalls.unmount_lazily(mount)
+        if not mounts:
+            break
+
+
+def remove_folder(folder: Path) -> None:
+    """Delete a directory tree, after unmounting what is under it. Raises ClusterError rather than delete through a
+    mount.
+    """
+    unmount(folder)
+    mounts = mounts_below(folder)
+    if mounts:
+        raise ClusterError(f"{mounts[0]} is still mounted; {folder} was not removed")
+    inventory.remove_tree(folder)
+
+
+def mounts_below(folder: Path) -> list[str]:
+    """List the mount points under ``folder``, in mount order."""
+    prefix = os.path.realpath(folder) + "/"
+    return [point for point in system.mount_points() if point.startswith(prefix)]

@@ -1,0 +1,154 @@
+"""Creates the clusters of ``mk8s kind``, which knows them by their setting ``kind``."""
+
+import asyncio
+import contextlib
+import hashlib
+import os
+import re
+from pathlib import Path
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations.lifecycle.down import down
+from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
+from minik8s.cluster.operations.lifecycle.up import UpOptions, _uses_compose, up
+from minik8s.cluster.planning.config import loader, nodes, settings
+from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Node
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home, flock, root
+from minik8s.componentbase.host import statefile
+
+_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
+#: ``system:node:NAME-control-plane2`` has to fit the 64 characters of a common name in a certificate.
+_MAX_NAME = 37
+_IMAGE = re.compile(r"[^@]+:(?P<version>v?1\.\d+(\.\d+[^@/]*)?)(@.*)?")
+_SYSTEM_PODS = "MK8S_KIND_PODS"
+_REMOVED = "the cluster has since been removed with its logs; --retain keeps them"
+
+
+class KindCluster(ClusterConfigFile):
+    """A cluster with kind's defaults, ready to create. ``name`` and ``image`` override the file's, and may be empty."""
+
+    def __init__(self, file: str, name: str, image: str, kind_version: str = "") -> None:
+        config, notes = (
+            loader.read(Path(file), _built_release(image) or image, kind_version) if file else (Cluster(), [])
+        )
+        config.name = name or config.name or "kind"
+        if not _NAME.fullmatch(config.name) or len(config.name) > _MAX_NAME:
+            raise ClusterError(
+                f"{config.name!r} is not a valid cluster name: use up to {_MAX_NAME} lower-case letters, digits, "
+                "'-' and '.', as in a host name"
+            )
+        config.nodes = config.nodes or [Node()]
+        self._nodes = config.nodes
+        for node in self._nodes:
+            node.role = node.role or "control-plane"
+        self._version = _version([image or node.image for node in self._nodes if node.role == "control-plane"])
+        if self._version:
+            notes = [note for note in notes if IGNORED_FIELDS["nodes[].image"] not in note]
+        self._prepare(file, config, notes, {}, self._version)
+        self._folder = Path.cwd()  # kind resolves a relative hostPath from there
+
+    def create(self, progress: Progress, *, provider: str = "", registry: str = "", retain: bool = False) -> Home:
+        """Start the cluster. If that fails remove it, unless ``retain``. ``registry`` is one on this machine."""
+        home = _home(self.name)
+        home.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        # Or the second of two commands could fail, and remove the first one's cluster.
+        with flock(home.path.parent / f".{home.name}.kind.lock", lambda: None):
+            if home.exists():
+                raise ClusterError(f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}')
+            options = UpOptions(home.name, provider=provider or None)
+            options.settings["kind"] = {"name": self.name, "directory": home.name}
+            try:
+                if _uses_compose(options, None, progress):
+                    self._up_with_compose(options, progress)
+                else:
+                    self._up_with_supervisor(options, registry, progress)
+            except BaseException as error:
+                if retain or not home.exists():
+                    raise
+                down(home.name, Progress(quiet=True), purge=True)
+                if isinstance(error, ClusterError):  # its text may point to the logs
+                    raise ClusterError(f"{error}\n{_REMOVED}") from None
+                progress.note(_REMOVED)
+                raise
+        return home
+
+    def _up_with_supervisor(self, options: UpOptions, registry: str, progress: Progress) -> None:
+        for node, name in zip(self._nodes, list(settings.node_names(self._nodes, self.name)), strict=True):
+            node.name = name
+        # kind has neither, so projects install their own.
+        for addon in {"ingress", "metrics"} - self._config.addons.model_fields_set:
+            setattr(self._config.addons, addon, False)
+        if registry:
+            self._config.registries.append(registry)
+        options.kubernetes_version = self._version
+        options.system_pods = _system_pods()
+        self.up(options, progress)
+
+    def _up_with_compose(self, options: UpOptions, progress: Progress) -> None:
+        fields = set(self._config.model_dump(exclude_defaults=True)) - {"apiVersion", "name", "nodes"}
+        for node in self._nodes:
+            fields |= set(node.model_dump(exclude_defaults=True)) - {"role", "labels", "taints"}
+        if self._version:
+            fields.add("image")
+        if fields:
+            raise ClusterError(
+                f"a cluster under Docker Compose has only its nodes' roles, labels and taints: leave out "
+                f"{', '.join(sorted(fields))}, or use Linux with root or user namespaces (see: mk8s doctor)"
+            )
+        options.provider = "compose"
+        options.nodes = len(self._nodes)
+        result = up(options, progress)
+        names = result.spec.node_names
+        registrations = settings.from_config(self._config, self.name, self._folder)["nodes"].values()
+        asyncio.run(nodes.sync_labels_and_taints(result.home, dict(zip(names, registrations, strict=True))))
+        progress.note(f"under Compose the nodes are named {', '.join(names)}")
+
+
+def _system_pods() -> str:
+    choice = os.environ.get(_SYSTEM_PODS) or "all"
+    if choice not in ("all", "addons", "none"):
+        raise ClusterError(f"{_SYSTEM_PODS}={choice}: use all, addons or none")
+    return choice
+
+
+def _home(name: str) -> Home:
+    """Return the directory for a name, which is abbreviated if only kind allows it."""
+    with contextlib.suppress(ClusterError):
+        return Home(name)
+    return Home(f"{name[:13].replace('.', '-')}-{hashlib.sha256(name.encode()).hexdigest()[:6]}")
+
+
+def name_image(image: str, release: str) -> None:
+    """Record that a node image stands for a release of Kubernetes, whatever its tag is."""
+    record = _image_record(image)
+    root().mkdir(mode=0o700, parents=True, exist_ok=True)
+    record.parent.mkdir(exist_ok=True)
+    statefile.write(record, release.encode())
+
+
+def _built_release(image: str) -> str:
+    record = _image_record(image)
+    return record.read_text() if record.is_file() else ""
+
+
+def _image_record(image: str) -> Path:
+    return root() / ".kind" / f"image-{hashlib.sha256(image.encode()).hexdigest()[:16]}"
+
+
+def _version(images: list[str]) -> str | None:
+    """Return the Kubernetes version that the images of the control-plane nodes name; None if they have none."""
+    if not images:
+        raise ClusterError("must have at least one control-plane node")
+    versions = set()
+    for image in filter(None, images):
+        match = _IMAGE.fullmatch(image)
+        version = _built_release(image) or (match["version"] if match else "")
+        if not version:
+            raise ClusterError(
+                f"the node image {image} names no version: add a tag, as in kindest/node:v1.33.4, before any @sha256"
+            )
+        versions.add(version)
+    if len(versions) > 1:
+        raise ClusterError(f"the control plane has one version, but its images name {', '.join(sorted(versions))}")
+    return versions.pop() if versions else None

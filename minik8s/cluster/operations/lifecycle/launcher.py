@@ -1,0 +1,199 @@
+"""Starts a cluster from a configuration file, and loads its images."""
+
+import asyncio
+import os
+import shutil
+from pathlib import Path
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import ports
+from minik8s.cluster.operations.lifecycle import flags
+from minik8s.cluster.operations.lifecycle.up import Result, UpOptions, up
+from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.planning.config import loader, nodes, podnetwork, settings
+from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import system
+
+_FIRST_FREE_PORT = 20500
+_MAX_MEMBERS = 7
+_MAX_API_SERVERS = 9
+
+
+class ClusterConfigFile:
+    """A validated configuration file, ready to start. The constructor raises ClusterError listing all errors."""
+
+    def __init__(
+        self, file: str, upstream: dict[str, str] | None = None, kubernetes_version: str | None = None
+    ) -> None:
+        """``upstream`` and ``kubernetes_version`` are the values of those flags, which override the file."""
+        config, notes = loader.read(Path(file), str(kubernetes_version or ""))
+        self._prepare(file, config, notes, upstream or {}, kubernetes_version)
+
+    def _prepare(
+        self, file: str, config: Cluster, notes: list[str], upstream: dict[str, str], version: str | None
+    ) -> None:
+        self._folder = Path(file).absolute().parent
+        self._config = config
+        self._notes = notes
+        if version:
+            upstream = dict.fromkeys(CONTROL_PLANE, version) | upstream
+        flags.check(self._config, self._notes, upstream)
+        files = [("images", image) for image in self._config.images if images.can_only_be_a_file(image)]
+        files += [("manifests", manifest) for manifest in self._config.manifests if "://" not in manifest]
+        missing = [f"{file}: {field}: {name}: there is no such file" for field, name in files if self._is_missing(name)]
+        if missing:
+            raise ClusterError("\n".join(missing))
+
+    @property
+    def name(self) -> str:
+        """The cluster's name; empty if the file gives none."""
+        return self._config.name
+
+    @property
+    def manifests(self) -> list[str]:
+        """The manifests to apply once the cluster is up, as absolute paths or URLs."""
+        return [self._resolve(manifest) for manifest in self._config.manifests]
+
+    def up(self, options: UpOptions, progress: Progress) -> Result:
+        """Start the cluster that the file describes.
+
+        The command-line ``options`` take precedence. Those that are unset are filled in from the file, in place.
+        """
+        for note in self._notes:
+            progress.note(note)
+        self._fill_settings(options)
+        home = Home(options.name, options.parent)
+        stored = Spec.load(home) if home.exists() else None
+        if stored and stored.host_is_node:  # only the settings of the whole cluster apply
+            return up(options, progress)
+        options.settings |= podnetwork.settings(self._config, stored, progress.note)
+        if options.service_cidr is None:
+            options.service_cidr = podnetwork.service_cidr(self._config, stored, progress.note)
+        self._fill_nodes(options)
+        if options.settings["proxy"] == "nftables" and shutil.which("nft") is None:
+            raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")
+        self._fill_control_plane(options)
+        options.runtime = options.runtime or self._config.runtime
+        options.layout = options.layout or self._config.layout
+        _check_names(options)
+        _check_ports(options)
+        chosen_ports = _choose_free_ports(options)
+
+        result = up(options, progress)
+        for note in (*chosen_ports, *settings.unread_mounts(self._config, result.spec.runtime)):
+            progress.note(note)
+        asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))
+        self._load_images(result.home, progress)
+        return result
+
+    def _fill_settings(self, options: UpOptions) -> None:
+        options.settings = settings.from_config(self._config, options.name, self._folder) | options.settings
+        if self._config.hollow:
+            options.settings["hollow"] = self._config.hollow.flags() | options.settings.get("hollow", {})
+
+    def _fill_nodes(self, options: UpOptions) -> None:
+        """Set the number of nodes. ``--nodes N`` keeps the file's first N nodes, and their published ports."""
+        has_hollow_nodes = options.hollow_nodes is not None or options.has_hollow_settings
+        has_default_node = options.nodes is None and self._config.nodes is None
+        if has_default_node and has_hollow_nodes and not system.LINUX:
+            options.nodes = 0
+        if options.nodes is None:
+            options.nodes = len(options.settings["names"])
+            return
+        names = options.settings["names"][: options.nodes]
+        options.settings["names"] = names
+        options.settings["published"] = [
+            [protocol, address, port, node, target]
+            for protocol, address, port, node, target in options.settings["published"]
+            if node in names
+        ]
+
+    def _fill_control_plane(self, options: UpOptions) -> None:
+        """Set the API port, and the numbers of members and API servers: by default one per control-plane node."""
+        config = self._config
+        control_planes = sum(node.role == "control-plane" for node in config.nodes or [])
+        is_replicated = control_planes > 1
+        if options.etcd is None:
+            options.etcd = config.etcd or (_odd_member_count(control_planes) if is_replicated else None)
+        if options.apiservers is None:
+            options.apiservers = config.apiservers or (min(control_planes, _MAX_API_SERVERS) if is_replicated else None)
+        if options.api_port is None and config.networking.apiServerPort > 0:
+            options.api_port = config.networking.apiServerPort
+
+    def _load_images(self, home: Home, progress: Progress) -> None:
+        for image in self._config.images:
+            if images.load(home, self._resolve(image)):
+                raise ClusterError(f"image {image} could not be loaded; the cluster is up")
+        if count := len(self._config.images):
+            progress.done("the image is loaded" if count == 1 else f"{count} images are loaded")
+
+    def _is_missing(self, name: str) -> bool:
+        return name != "-" and not os.path.exists(self._resolve(name))
+
+    def _resolve(self, text: str) -> str:
+        """Resolve ``text`` relative to the configuration file if that file exists; otherwise return it unchanged."""
+        relative = self._folder / text
+        return str(relative) if os.path.exists(relative) else text
+
+
+def _odd_member_count(members: int) -> int:
+    """Round a member count down to an odd number, at most 7: an even count adds no fault tolerance."""
+    return min(members if members % 2 else members - 1, _MAX_MEMBERS)
+
+
+def _check_names(options: UpOptions) -> None:
+    """Raise ClusterError if the file would rename a node of an existing cluster."""
+    home = Home(options.name, options.parent)
+    if not home.exists():
+        return
+    existing = Spec.load(home).all_node_names
+    names = options.settings["names"]
+    if existing[: len(names)] != names[: len(existing)]:
+        raise ClusterError(
+            f"cluster {home.name} has nodes {', '.join(existing)}; nodes are not renamed: start over with "
+            f"mk8s down --name {home.name} --purge"
+        )
+
+
+def _check_ports(options: UpOptions) -> None:
+    """Raise ClusterError if a TCP port to publish is in use by anything but this cluster."""
+    home = Home(options.name, options.parent)
+    record = pidfile.load(home.run / "published.pid")
+    already_published = Spec.load(home).settings.get("published", []) if record and record.alive else []
+    for mapping in options.settings["published"]:
+        protocol, address, port, node, target = mapping
+        is_new = port > 0 and protocol == "tcp" and mapping not in already_published
+        if is_new and not ports.is_free(port) and not ports.can_bind(address, port):
+            raise ClusterError(
+                f"host port {port}, mapped to port {target} of {node}, is in use by {ports.holder(port)}"
+            )
+
+
+def _choose_free_ports(options: UpOptions) -> list[str]:
+    """Give each mapping that has no host port the one that it had before, if that is available, or else a free one.
+
+    Return a note for each, which is true once the cluster is up.
+    """
+    notes = []
+    home = Home(options.name, options.parent)
+    mappings = options.settings["published"]
+    taken = {port for _, _, port, _, _ in mappings}
+    for index, (protocol, address, port, node, target) in enumerate(mappings):
+        if port > 0:
+            continue
+        stored = Spec.load(home).settings.get("published", []) if home.exists() else []
+        unclaimed = [old for _, _, old, _, _ in stored if old not in taken]
+        previous = next((old for old in unclaimed if [protocol, address, old, node, target] in stored), None)
+        if previous and pidfile.running(home, "published"):
+            port = previous
+        else:
+            port = ports.choose(previous or _FIRST_FREE_PORT, taken)
+        taken.add(port)
+        mappings[index] = [protocol, address, port, node, target]
+        notes.append(f"port {target}/{protocol} of {node} is published at {address}:{port}")
+    return notes

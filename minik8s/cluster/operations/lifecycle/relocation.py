@@ -1,0 +1,193 @@
+"""Makes a cluster whose directory was copied or moved independent of its former place. These are steps of ``up``.
+
+:func:`claim` drops what belongs to the original. Then the cluster gets a subnet and ports, and :func:`update_store`
+writes them and the new path into the stored objects. Between the two, the file ``relocating`` exists, so the next
+``up`` finishes after a crash.
+"""
+
+import os
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import ports
+from minik8s.cluster.machines import storepeers
+from minik8s.cluster.planning import federation
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import store_members
+from minik8s.cluster.state import inventory, origin
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import programs, statefile
+
+_COPYING = ".copying"
+#: The records of running containers: their pids, network attachments and sockets.
+_RUNTIME_STATE = ("containerd", "nodes/*/native", "nodes/*/docker", "nodes/*/upstream")
+
+
+def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
+    """Detach an existing directory from the place where it last ran, if that is another. Changes and saves ``spec``."""
+    former = origin.former(home.path)
+    if not former:
+        _claim_data(home, progress)
+        if spec and not (home.path / origin.LOCATION).exists():
+            _adopt_unrecorded(home, spec)
+        if spec is None and any(home.path.glob("etcd/*")) and not home.processes_recorded():
+            inventory.begin_relocation(home)  # cluster.json was lost, so the subnet and the ports may change
+        return
+    is_copy = bool(origin.original(home.path))
+    if is_copy and spec:
+        _refuse_shared_state(home, spec, former)
+    progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
+    is_copy = _claim_data(home, progress) or is_copy
+    if is_copy:
+        _forget_processes(home)
+    elif home.processes_recorded():
+        from minik8s.cluster.operations.lifecycle.down import take_down
+
+        take_down(home, progress, purge=False)  # whatever still runs uses the former paths
+    if spec:
+        _detach(home, spec, former, progress, is_copy=is_copy)
+        if not spec.host_is_node:
+            inventory.begin_relocation(home, former)
+    inventory.record_location(home, durable=True)
+
+
+def _claim_data(home: Home, progress: Progress) -> bool:
+    """Check that the cluster's disks are there. In a copy, replace links with copies of the data, and say if any were.
+
+    A link that the user has pointed elsewhere than the original's stays.
+    """
+    _finish_copy(home)
+    contents = inventory.Inventory(home)
+    contents.require_data()
+    original = origin.original(home.path)
+    if not contents.is_duplicate(default=bool(original)):
+        return False
+    has_copied = False
+    for name, target in contents.links.items():
+        originals = os.path.join(original, name)
+        if original and os.path.islink(originals) and os.path.realpath(originals) != str(target):
+            continue
+        if original and Home.at(original).processes_recorded():
+            raise ClusterError(
+                f"{home.path / name} leads to {target}, which the running cluster in {original} uses: "
+                "take that one down while this copy gets its own data"
+            )
+        progress.note(f"{name} links to {target}, which stays the original's: copying it into {home.path}")
+        staging = home.path / _COPYING
+        staging.mkdir()
+        copied = programs.run(["cp", "-a", target, staging / "data"], timeout=None)
+        if copied.code:
+            inventory.remove_tree(staging)
+            raise ClusterError(f"{copied.errors}\nto keep it on another disk, point {name} at a copy there")
+        statefile.sync_tree(staging)
+        statefile.write(staging / "name", os.fsencode(name))
+        _finish_copy(home)
+        has_copied = True
+    return has_copied
+
+
+def _finish_copy(home: Home) -> None:
+    """Put a complete copy in the place of its link, also after a crash, and discard a partial one."""
+    staging = home.path / _COPYING
+    if (staging / "name").exists() and (staging / "data").exists():
+        link = home.path / os.fsdecode((staging / "name").read_bytes())
+        link.unlink(missing_ok=True)
+        (staging / "data").rename(link)
+        statefile.sync(link.parent)
+    if staging.exists():
+        inventory.remove_tree(staging)
+
+
+def update_store(home: Home, spec: Spec, progress: Progress) -> None:
+    """Bring the stopped store in line with the cluster's directory, subnet and peer ports."""
+    has_only_local_members = store_members(home) and not spec.has_store_address
+    if has_only_local_members:
+        _rewrite_store(home, spec, progress)
+    home.relocating.unlink()
+    statefile.sync(home.path)
+
+
+def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
+    from minik8s.cluster.operations._rewrites import localize
+    from minik8s.cluster.operations.recovery import datadirs, repair
+
+    if not any(inventory.has_store_data(member.directory) for member in store_members(home).values()):
+        return
+    contents = repair.newest_of_quorum(home, spec)
+    changes = localize.changes(contents.values, spec, home, inventory.relocated_from(home))
+    has_peers = len(contents.peers) > 1 or len(spec.members) > 1
+    peers_changed = has_peers and contents.peers != sorted(datadirs.peer_urls(home, spec).values())
+    if changes or peers_changed:
+        aside = datadirs.rebuild(home, spec, contents.source, changes, rewinds=False)
+        progress.done(f"updated the store for this folder, subnet and ports; the previous one is kept in {aside}")
+
+
+def _adopt_unrecorded(home: Home, spec: Spec) -> None:
+    """Prepare a directory of an earlier version, which may have been copied or moved without a trace."""
+    spec.name = home.name
+    is_stopped = not home.processes_recorded()
+    if is_stopped and not spec.host_is_node and any(home.path.glob("nodes/*/local-volumes/*")):
+        inventory.begin_relocation(home)  # the volumes' stored paths show whether it was moved
+
+
+def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
+    if spec.host_is_node:
+        shared = "node of a cluster on another machine"
+    elif not spec.members and not spec.has_kubeadm_layout:
+        shared = "external etcd"
+    else:
+        return
+    raise ClusterError(
+        f"{home.path} is a copy of {original}, and both would be using the same {shared}: "
+        "use the original, or move it away while it is stopped"
+    )
+
+
+def _forget_processes(home: Home) -> None:
+    """Delete the records of the original's processes and containers, without acting on them."""
+    from minik8s.cluster.operations.lifecycle.down import remove_folder
+
+    if home.processes_recorded():
+        for pattern in _RUNTIME_STATE:
+            for directory in home.path.glob(pattern):
+                remove_folder(directory)
+    for file in (*home.run.glob("*.pid"), home.run / "session"):
+        file.unlink(missing_ok=True)
+
+
+def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool) -> None:
+    from minik8s.cluster.operations._rewrites import userfiles
+    from minik8s.cluster.operations.nodes import rejoin
+
+    userfiles.relocate(spec, home, former, progress, is_copy=is_copy)
+    spec.name = home.name
+    settings = spec.settings
+    is_on_another_machine = spec.has_store_address and not rejoin.is_local(settings["store"])
+    if spec.is_origin and (is_copy or is_on_another_machine):
+        settings.pop("machines", None)
+        settings.pop("wireguard", None)
+        settings.pop("store", None)
+        storepeers.save(home, storepeers.Record())
+        progress.note("the machines that joined stay with the original; here their nodes become NotReady")
+    if is_copy:
+        _republish(spec, progress)
+        _suspend_federation(home, progress)
+    spec.save(home)
+
+
+def _republish(spec: Spec, progress: Progress) -> None:
+    """Move the published ports, which the original needs."""
+    published = spec.settings.get("published", [])
+    taken = {port for _, _, port, _, _ in published}
+    for index, (protocol, address, port, node, target) in enumerate(published):
+        new_port = ports.choose(port, taken)
+        taken.add(new_port)
+        published[index] = [protocol, address, new_port, node, target]
+        progress.note(f"host port {port} is the original's: port {target} of {node} is published on {new_port}")
+
+
+def _suspend_federation(home: Home, progress: Progress) -> None:
+    marker = home.path / federation.MARKER
+    if marker.exists():
+        suspended = marker.rename(marker.with_suffix(".suspended"))
+        progress.note(f"the original manages the federation's members; for this hub to do so: mv {suspended} {marker}")

@@ -1,0 +1,320 @@
+"""``mk8s join``: adds this host as a node to a cluster on another host; ``mk8s down`` leaves it. Upstream: ``kubeadm
+join``.
+"""
+
+import asyncio
+import contextlib
+import re
+import socket
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import cast
+from urllib.parse import urlsplit
+
+from cryptography import x509
+
+from minik8s.apimachinery import names as naming
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import keyfiles
+from minik8s.cluster.deadline import STALL_TIMEOUT
+from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, storepeers, wireguard
+from minik8s.cluster.machines.supervisor import MODULE
+from minik8s.cluster.operations._phases import reconfiguration
+from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
+from minik8s.cluster.operations.lifecycle import down, relocation
+from minik8s.cluster.operations.nodes import rejoin, settingssync
+from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.planning import apibalancer, joined, machine
+from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.planning.overrides import MODULES
+from minik8s.cluster.processes import control
+from minik8s.cluster.processes.heartbeats import Heartbeats
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import failure, inventory
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Settings, Spec
+from minik8s.componentbase import wait
+from minik8s.componentbase.host import statefile, system
+from minik8s.kubeclient import ApiError, Client, Config, TransportError
+
+_RESERVED_NAMES = re.compile(r"node-\d+")
+
+
+@dataclass
+class JoinOptions:
+    """The options of ``mk8s join``.
+
+    ``pins`` are the ``--discovery-token-ca-cert-hash`` values, one of which the cluster's CA must match. With a
+    ``certificate_key``, the host joins as a control plane. ``labels`` and ``taints`` are those of its node.
+    """
+
+    name: str
+    server: str
+    token: str
+    pins: list[str]
+    node: str
+    timeout: float = 120.0
+    certificate_key: str = ""
+    labels: list[str] = field(default_factory=list)
+    taints: list[str] = field(default_factory=list)
+
+
+def join(options: JoinOptions, progress: Progress) -> Spec:
+    """Join a cluster and wait until the node is Ready. A failure before any process starts leaves nothing behind."""
+    if not system.LINUX:
+        raise ClusterError(system.NO_CONTAINERS)
+    if obstacle := network.netns_error() or network.missing_program():
+        raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {obstacle}")
+    if errors := naming.dns1123_subdomain(options.node) or naming.label_value(options.node):
+        raise ClusterError(f"{options.node!r} cannot be a node's name: {errors[0]}")
+    if _RESERVED_NAMES.fullmatch(options.node):
+        raise ClusterError(
+            f"names like {options.node} are reserved for the first machine's nodes: choose another --node-name"
+        )
+    kubelet_flags = []
+    if options.labels or options.taints:
+        from minik8s.cluster.planning.config.settings import registration_flags
+
+        kubelet_flags = registration_flags(options.labels, options.taints)
+    home = Home(options.name)
+    with failure.exclusively(home, progress.note):
+        if home.exists():
+            return _join_again(home, options, progress)
+        if routing.is_node():
+            raise ClusterError("this machine is a node of some cluster already: it has the bridge cbr0")
+        server, first = _resolve_server(options.server)
+        authority = discovery.find(server, options.token, options.pins)
+        progress.done(f"found the cluster at {server}: its CA and the token are verified")
+        inventory.record(home)
+        try:
+            inventory.record_location(home)  # or the cluster's CA and API port could make it look like a copy
+            statefile.write(home.pki / "ca.crt", authority, mode=0o644)
+            target = bootstrap.JoinTarget(server, first, options.node, kubelet_flags)
+            spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
+        except BaseException:
+            inventory.Inventory(home).remove()
+            raise
+        progress.done(f"registered this machine as node {options.node}")
+        start(home, spec, progress, options.timeout)
+    return spec
+
+
+def _join_again(home: Home, options: JoinOptions, progress: Progress) -> Spec:
+    """Give a machine of the same cluster new certificates and addresses. It keeps its name, settings and volumes.
+
+    A cluster that was restored from a backup or has rotated its CA counts as the same. Only then may a control plane
+    join again.
+    """
+    spec = Spec.load(home)
+    has_one = f"this machine has a cluster {options.name} already"
+    refusal = f"{has_one}: choose another --name, or mk8s down --purge"
+    trusted = keyfiles.read_certificate(home.pki / "ca.crt")
+    if not spec.host_is_node or trusted is None:
+        raise ClusterError(refusal)
+    unfinished = home.pki / "joining-again"
+    has_new_ca = discovery.pin(trusted) not in map(str.lower, options.pins) or unfinished.exists()
+    keeps_role = spec.is_worker != bool(options.certificate_key)
+    if not keeps_role or not (spec.is_worker or has_new_ca):
+        raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
+    server, first = _resolve_server(options.server)
+    authority = discovery.find(server, options.token, options.pins)
+    if discovery.lineage(x509.load_pem_x509_certificate(authority)) != discovery.lineage(trusted):
+        raise ClusterError(refusal)
+    relocation.claim(home, spec, progress)
+    [node] = spec.node_names
+    target = bootstrap.JoinTarget(server, first, node, spec.settings.get("flags", {}).get(f"kubelet-{node}", []))
+    if spec.is_worker:
+        statefile.write(home.pki / "ca.crt", authority, mode=0o644)
+        asyncio.run(bootstrap.renew_worker(home, spec, target, options.token))
+    down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
+    if not spec.is_worker:
+        statefile.write(unfinished, b"")
+        statefile.write(home.pki / "ca.crt", authority, mode=0o644)
+        for data in filter(Path.exists, map(home.etcd, machine.members(spec))):
+            progress.done(f"its copy of the store is kept in {datadirs.put_aside(data, home.path / 'replaced')}")
+        storepeers.save(home, storepeers.Record())
+        spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
+        unfinished.unlink()
+    progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
+    apibalancer.servers_file(home).unlink(missing_ok=True)  # those control planes may be another cluster's now
+    start(home, spec, progress, options.timeout)
+    return spec
+
+
+def _resolve_server(argument: str) -> tuple[str, str]:
+    """Resolve a server argument to the API server's URL and IPv4 address."""
+    server = argument if "://" in argument else f"https://{argument}"
+    try:
+        parts = urlsplit(server)
+        host = parts.hostname
+        port = parts.port or 6443
+        _family, _type, _protocol, _name, sockaddr = socket.getaddrinfo(host, port, socket.AF_INET, socket.SOCK_STREAM)[
+            0
+        ]
+    except (ValueError, OSError) as error:
+        raise ClusterError(f"{argument}: {error}") from None
+    if parts.scheme != "https" or not host:
+        raise ClusterError(f"{argument}: want https://ADDRESS:PORT")
+    return f"https://{host}:{port}", str(sockaddr[0])
+
+
+def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_running: bool = False) -> None:
+    """Start this host's missing processes and wait until its node is Ready.
+
+    With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
+    """
+    launch(home, spec, progress, adopt_running=adopt_running)
+    [node] = spec.node_names
+    if joined.is_control_plane(spec) and not spec.is_promoted:
+        _promote_member(home, spec, progress)
+    elif joined.is_control_plane(spec) and not adopt_running:
+        settingssync.catch_up(spec, home)
+    asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
+    if not adopt_running:  # an upgrade may be the fix for unhealthy processes
+        asyncio.run(_await_processes(home, spec, timeout))
+    ports.release()
+    progress.done(f"node {node} is Ready")
+
+
+def resume(home: Home, progress: Progress, timeout: float) -> None:
+    """Like :func:`start`, but a control plane also applies and publishes the files that were edited on it."""
+    spec = Spec.load(home)
+    if joined.is_control_plane(spec) and spec.settings.get("flags"):
+        _start_with_settings(home, spec, progress, timeout, is_requested=False)
+        settingssync.publish(spec, home, progress)
+    else:
+        start(home, spec, progress, timeout)
+
+
+def launch(home: Home, spec: Spec, progress: Progress, *, adopt_running: bool = False) -> None:
+    """Start this host's missing processes, and wait for nothing."""
+    relocation.claim(home, spec, progress)
+    inventory.record_location(home)
+    # A supervisor of an earlier release would not start the balancer.
+    if API_BALANCER not in spec.ports and not control.supervisor_alive(home):
+        spec.ports[API_BALANCER] = ports.choose(API_BALANCER_PORT, spec.ports.values())
+        spec.save(home)
+    joinedhost.repair_credentials(spec, home)
+    with rejoin.returning(home, spec, progress):
+        _launch(home, spec, adopt_running=adopt_running)
+
+
+def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
+    network.enable_forwarding()
+    [node] = spec.node_names
+    if spec.has_wireguard_address:  # the kubelet listens on the WireGuard address
+        wireguard.start(spec, home)
+    home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
+    child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)
+    control.await_supervisor(home, child)
+    joinedhost.write_credentials(spec, home)
+    control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
+
+
+def reconfigure(home: Home, spec: Spec, options: UpOptions, progress: Progress) -> None:
+    """Run ``mk8s up`` with settings of the cluster on a joined control plane. The caller holds the cluster's lock."""
+    if not joined.is_control_plane(spec):
+        raise ClusterError("this machine is a worker: change the cluster's settings on a control plane")
+    if options.has_external_etcd and not spec.has_external_etcd:
+        raise ClusterError(f"cluster {home.name} was made with its own store, and cannot move to an external etcd")
+    requested = {name: value for name, value in options.settings.items() if name in machine.CLUSTER_SETTINGS}
+    if options.sets_flags:
+        own = {name: flags for name, flags in spec.settings.get("flags", {}).items() if name not in MODULES}
+        requested["flags"] = own | {name: flags for name, flags in options.settings["flags"].items() if name in MODULES}
+        progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
+    spec.settings.update(cast("Settings", requested))
+    timeout = options.timeout or STALL_TIMEOUT
+    settingssync.prepare(spec, home, progress, timeout)
+    _start_with_settings(home, spec, progress, timeout, is_requested=True)
+    settingssync.publish(spec, home, progress, confirm="flags" in requested)
+
+
+def _start_with_settings(home: Home, spec: Spec, progress: Progress, timeout: float, *, is_requested: bool) -> None:
+    stored = Spec.load(home)
+
+    def save_and_start() -> None:
+        if spec != stored:
+            spec.save(home)
+        start(home, spec, progress, timeout)
+
+    reconfiguration.apply(spec, stored, home, progress, save_and_start, is_requested=is_requested)
+
+
+def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
+    settings = spec.settings["joined"]
+    voters = asyncio.run(store.promote(home, settings["store"], joined.peer_url(spec)))
+    settings["votes"] = True
+    spec.save(home)
+    progress.done(f"the store has {voters} members")
+    if voters == 2:
+        progress.note("with two members, the store stops if either fails: join a third control plane")
+
+
+async def _await_ready(home: Home, node: str, began: float, timeout: float) -> None:
+    """Wait until the Node is Ready and its Lease was renewed after ``began``, which proves that the new kubelet is
+    running.
+    """
+    heartbeats = Heartbeats(began)
+    async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-join") as client:
+
+        async def has_become_ready() -> bool:
+            with contextlib.suppress(ApiError, TransportError):
+                lease = await client.resource("coordination.k8s.io/v1", "leases").get(node, "kube-node-lease")
+                return heartbeats.is_new(lease) and is_ready(await client.resource("v1", "nodes").get(node))
+            return False
+
+        if await wait.until_async(has_become_ready, timeout, 0.1):
+            return
+    raise ClusterError(f"node {node} is not Ready after {timeout:g} s; see {home.logs}")
+
+
+async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
+    """Wait until all of this host's processes are healthy. A Node is Ready without its proxy, but then has no DNS or
+    Services.
+    """
+    plan = joined.plan(spec, home)
+    try:
+        async with asyncio.timeout(timeout):
+            await all_healthy(home, plan.processes)
+    except TimeoutError:
+        raise ClusterError(await describe_unhealthy(home, plan, timeout)) from None
+
+
+async def leave_store(home: Home) -> None:
+    """Remove this host's member from the etcd cluster, if the host is a control plane."""
+    spec = Spec.load(home)
+    if machine.members(spec):
+        [node] = spec.node_names
+        # A learner cannot serve this request, so use the member that added it.
+        client_port = spec.port(f"etcd-{node}/client")
+        store_url = f"https://127.0.0.1:{client_port}" if spec.is_promoted else spec.settings["joined"]["store"]
+        try:
+            await store.remove(home, store_url, node, joined.peer_url(spec))
+        except (ApiError, TransportError) as error:
+            raise ClusterError(f"cannot remove this machine's store member: {error or type(error).__name__}") from None
+
+
+async def check_reachable(home: Home) -> None:
+    """Raise ClusterError unless this host can still patch its Node, which it needs in order to leave."""
+    await _annotate_node(home, {})
+
+
+async def request_node_deletion(home: Home) -> None:
+    """Annotate this host's Node as leaving, so that a control plane's host agent deletes it."""
+    from minik8s.cluster.machines.agent import LEAVES
+
+    await _annotate_node(home, {LEAVES: "true"})
+
+
+async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
+    [node] = Spec.load(home).node_names
+    try:
+        async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-down", timeout=5.0) as client:
+            await client.resource("v1", "nodes").patch(node, {"metadata": {"annotations": annotations}})
+    except (ApiError, TransportError) as error:
+        raise ClusterError(
+            f"cannot tell the cluster that {node} leaves ({error or type(error).__name__}): "
+            f"run mk8s node remove {node} on a control plane"
+        ) from None

@@ -1,0 +1,179 @@
+"""The steps of ``up`` by which a machine returns to a cluster of several: its address may have changed, its
+certificate expired, the store gone on without it, or it may have been restored from a backup.
+"""
+
+import asyncio
+import contextlib
+import datetime
+import shutil
+import socket
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from minik8s.apimachinery.addresses import ipv4
+from minik8s.cluster import ClusterError
+from minik8s.cluster.machines import iproute, store, storepeers
+from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.planning import machine
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import store_members
+from minik8s.cluster.state import inventory
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import statefile
+
+
+@contextlib.contextmanager
+def returning(home: Home, spec: Spec, progress: Progress) -> Iterator[None]:
+    """Surround the start of this machine's processes. Changes ``spec``, or raises ClusterError if they must not run."""
+    datadirs.finish_rebuild(home)
+    if not machine.is_control_plane(spec):
+        _require_valid_certificate(home, spec)
+    if adopt_address(spec, progress) and spec.host_is_node:
+        spec.save(home)
+    learners = asyncio.run(_announce(home, spec, progress))
+    if (marker := saved_address_file(home)).exists():
+        if not is_local(address := marker.read_text()):
+            _replace_authorities(home, spec, address, progress)
+        marker.unlink()
+        statefile.sync(home.pki)
+    yield
+    for store_url, peer_url in learners:
+        progress.done(f"the store has {asyncio.run(store.promote(home, store_url, peer_url))} members")
+
+
+def saved_address_file(home: Home) -> Path:
+    """Return the file with the address of the control plane that was saved, from a restore elsewhere until ``up``."""
+    return home.pki / "saved-address"
+
+
+def _replace_authorities(home: Home, spec: Spec, saved_address: str, progress: Progress) -> None:
+    """Make a restored cluster one that no machine or client of the saved cluster can take for its own. Repeatable.
+
+    The saved cluster's control planes may return, or be alive beyond a partition, and they never ask at this address.
+    """
+    home.own_kubeconfig.unlink(missing_ok=True)  # or the user's entries for the saved cluster would get the new CA
+    replace_keys(home, ("ca", "etcd/ca"))
+    derive_from_keys(home, spec)
+    progress.done(f"this machine lacks the saved one's address, {saved_address}, so the cluster has new CAs")
+    progress.note("old kubeconfigs do not work here; to move a worker here with its volumes, repeat its join")
+
+
+def derive_from_keys(home: Home, spec: Spec) -> None:
+    """Match the objects of a store that was just restored, and has not run since, to the cluster's keys."""
+    from minik8s.cluster.operations._rewrites.keyobjects import DerivedObjects
+
+    contents = datadirs.read(home, next(iter(store_members(home).values())).directory)
+    changes = DerivedObjects(contents.values, spec, home).changes()
+    if changes and (copy := datadirs.rebuild(home, spec, contents.source, changes, rewinds=True)):
+        shutil.rmtree(copy.parent)  # the backup has the same
+
+
+def replace_keys(home: Home, names: tuple[str, ...]) -> None:
+    """Replace CAs, or the signing key ``sa``. The cluster's CA keeps its lineage, so that machines may join again."""
+    from minik8s.cluster.certs import keyfiles
+    from minik8s.cluster.certs.certificates import Pki
+    from minik8s.cluster.machines import discovery
+
+    previous = keyfiles.read_certificate(home.pki / "ca.crt")
+    if previous is None:
+        raise ClusterError(f"{home.pki / 'ca.crt'} is missing or damaged: restore a backup, with --replace")
+    with tempfile.TemporaryDirectory(dir=home.pki) as folder:
+        pki = Pki(Path(folder))
+        pki.authority("ca", discovery.lineage(previous))
+        for name in keyfiles.AUTHORITIES:
+            pki.authority(name, f"mk8s-{home.name}-{name.replace('/', '-')}")
+        pki.ensure_signing_key("sa")
+        for name in names:
+            for file in pki.folder.glob(f"{name}.*"):
+                statefile.write(home.pki / file.relative_to(folder), file.read_bytes())
+
+
+def is_local(address: str) -> bool:
+    with socket.socket() as probe:
+        try:
+            probe.bind((address, 0))
+        except OSError:
+            return False
+    return True
+
+
+def adopt_address(spec: Spec, progress: Progress) -> bool:
+    """Put this machine's address into ``spec`` if it no longer has the one there. Return whether that changed it."""
+    old = machine.address(spec)
+    if not old or is_local(old):
+        return False
+    settings = spec.settings
+    if spec.host_is_node:
+        new = _source_address(settings["joined"]["first"])
+        settings["joined"]["address"] = new
+    else:  # an address from --listen may be a router's or a load balancer's, so it is not dropped unasked
+        new = next((host for host in settings.get("hosts", ()) if ipv4(host) and is_local(host)), "")
+        if not new and spec.has_store_address and "gateway" not in iproute.route_to(old):
+            new = _source_address(old)
+            settings["hosts"] = [new, *(host for host in settings.get("hosts", ()) if host != old)]
+        if not new:
+            progress.note(f"{old} is not this machine's address; if that changed: mk8s up --listen ADDRESS")
+        if not new or not spec.has_store_address:
+            return False
+        settings["store"] = new
+    progress.done(f"this machine's address changed from {old} to {new}")
+    return True
+
+
+def _source_address(destination: str) -> str:
+    return str(iproute.route_to(destination)["prefsrc"])
+
+
+def _require_valid_certificate(home: Home, spec: Spec) -> None:
+    from minik8s.cluster.certs import keyfiles
+
+    certificate = keyfiles.read_certificate(home.pki / f"kubelet-{machine.name(spec)}.crt")
+    if certificate and certificate.not_valid_after_utc < datetime.datetime.now(datetime.UTC):
+        raise ClusterError(
+            f"this node's certificate expired on {certificate.not_valid_after_utc:%Y-%m-%d}. If the clock is right, "
+            "run mk8s token create --print-join-command on a control plane, and the command that it prints here: "
+            "the node keeps its volumes"
+        )
+
+
+async def _announce(home: Home, spec: Spec, progress: Progress) -> list[tuple[str, str]]:
+    """Check that this machine's members still belong to the store, and tell it their new address.
+
+    Return the peer URL of each that is still a learner, after the client URL of a member that can promote it.
+    """
+    record = storepeers.load(home)
+    if not any(inventory.has_store_data(home.etcd(member)) for member in machine.members(spec)):
+        record.cluster = ""  # they would start an empty store
+    answers = await storepeers.views(home, record.others)
+    if reason := await storepeers.exclusion(home, record, answers):
+        raise ClusterError(
+            f"{reason}, so starting this machine would make a second cluster\n{storepeers.rejoin_advice(home)}"
+        )
+    if not answers:
+        return []
+    peer_urls = {record.own.get(name): url for name, url in datadirs.peer_urls(home, spec).items()}
+    own = [member for member in answers[0].members if member["ID"] in peer_urls]
+    moved = [member for member in own if member["peerURLs"] != [peer_urls[member["ID"]]]]
+    learners = [peer_urls[member["ID"]] for member in own if member.get("isLearner")]
+    if not moved and not learners:
+        return []
+    live = await storepeers.with_quorum(home, record.others)
+    if live is None:
+        raise ClusterError(f"the store has no quorum to take this machine back: {storepeers.reset_advice(home)}")
+    for member in moved:
+        await require_silent(home, member)
+        await store.move(home, live.url, member["ID"], peer_urls[member["ID"]])
+        progress.done(f"the other members know the new address of {member['name']}")
+    return [(live.url, peer_url) for peer_url in learners]
+
+
+async def require_silent(home: Home, member: dict[str, Any]) -> None:
+    """Raise ClusterError if a member whose place this machine is about to take still runs on another."""
+    elsewhere = [url for url in member.get("clientURLs", ()) if not is_local(urlsplit(url).hostname or "")]
+    for view in await storepeers.views(home, elsewhere):
+        if view.member == member["ID"]:
+            raise ClusterError(f"this folder is a copy of the control plane that runs at {view.url}: stop that first")

@@ -1,0 +1,114 @@
+"""Restores a backup into the volumes of a Compose project."""
+
+import os
+from pathlib import Path
+from typing import Any
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import ports
+from minik8s.cluster.operations._phases import serviceranges
+from minik8s.cluster.operations._rewrites import localize
+from minik8s.cluster.operations.lifecycle.down import take_down
+from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.planning.compose import MAX_NODES
+from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import registry
+from minik8s.cluster.providers.compose import pki, provision, toolbox
+from minik8s.cluster.providers.compose.provider import ComposeProvider
+from minik8s.cluster.state import origin
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory, Kind
+from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.componentbase.host import programs
+
+#: Set when the command was given in the admin container, which must outlive it.
+_KEEP_ADMIN = "MK8S_KEEP_ADMIN"
+
+
+def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> None:
+    """Make sure that the project has containers and volumes for a cluster of this ``shape``, and restore into them."""
+    nodes = shape["nodes"]
+    if not set(nodes) <= {f"node-{number + 1}" for number in range(MAX_NODES)}:
+        raise ClusterError(f"{file} is damaged: no Compose cluster has the nodes {nodes}")
+    service_cidr = shape.get("service-cidr", SERVICE_CIDR)
+    options = UpOptions(home.name, etcd=shape["etcd"], apiservers=shape["apiservers"], service_cidr=service_cidr)
+    existing = home.path.exists() or registry.clone_of(home)
+    if existing:
+        provider = registry.provider_of_remains(home)
+    else:
+        provider = registry.provider_for(home, provision.desired_spec(options, home, None))
+    if not isinstance(provider, ComposeProvider):
+        raise ClusterError(f"cluster {home.name} does not run under Compose, as the saved one did: use another --name")
+    project = provider.project
+    try:
+        if not existing:
+            serviceranges.choose(provider.spec, home, options, progress)
+            provider.provision(options, progress)
+        if not project.containers():
+            if not existing or nodes != ["node-1", "node-2"]:
+                provider.set_nodes(nodes)
+            project.compose("create")
+            provider = registry.provider_of(home)
+        if missing := sorted(set(nodes) - set(provider.spec.node_names)):
+            raise ClusterError(
+                f"the backup has {' and '.join(missing)}: run mk8s node add first, or use another --name"
+            )
+        if service_cidr != provider.spec.service_cidr:
+            raise ClusterError(
+                f"the backup has the Service range {service_cidr}, and cluster {home.name} has "
+                f"{provider.spec.service_cidr}: use another --name, or a new clone with "
+                f"MK8S_SERVICE_CIDR={service_cidr} in its .env"
+            )
+        command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
+        keep = ["env", f"{_KEEP_ADMIN}=1"] if project.is_inside else []
+        if toolbox.run(project, provider.spec, [*keep, *command], source=file):
+            raise ClusterError(f"cluster {home.name} was not restored")
+    except BaseException:
+        if not existing:
+            take_down(home, Progress(quiet=True), purge=True)
+        raise
+    finally:
+        ports.release()
+    if project.is_inside:
+        progress.note("this container still has the previous keys: first run docker compose stop")
+
+
+# -- beside the data --
+
+
+def has_data() -> bool:
+    return (toolbox.PKI / "ca.key").exists()
+
+
+def move_in(staged: Home, home: Home, progress: Progress) -> None:
+    """Stop the project, and give its volumes the keys, files and objects of ``staged``. Keep the previous ones."""
+    (staged.path / origin.LOCATION).unlink()
+    provider = ComposeProvider(home, Spec.load(home))
+    had_data = has_data()
+    provider.stop([name for name in provider.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
+    contents = datadirs.read(staged, staged.etcd("etcd-0"))
+    changes = localize.changes(contents.values, provider.spec, home)
+    previous_store = datadirs.rebuild(home, provider.spec, contents.source, changes, rewinds=True)
+    assert previous_store
+    aside = previous_store.parent
+    toolbox.copy_authorities(toolbox.PKI, aside / "pki")
+    toolbox.copy_authorities(staged.pki, toolbox.PKI)
+    pki.record_service_range(toolbox.PKI, provider.spec.service_cidr)
+    _move_files(home, aside)
+    _move_files(staged, home.path)
+    os.sync()
+    if had_data:
+        progress.done(f"the previous data is kept in the volume pki, in {aside.relative_to(toolbox.PKI)}")
+
+
+def _move_files(source: Home, target: Path) -> None:
+    """Move a cluster's snapshots, and what a backup has of its nodes."""
+    for name, kind in Inventory(source).entries.items():
+        is_of_node = Path(name).match("nodes/*/*") and kind in (Kind.FOLDER, Kind.CONFIG, Kind.VOLUME)
+        if is_of_node or name == "snapshots":
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            # Between volumes, mv keeps owners, links, devices and attributes.
+            result = programs.run(["mv", "-T", source.path / name, target / name], timeout=None)
+            if result.code:
+                raise ClusterError(f"{result.errors}; restore again with --replace")

@@ -1,0 +1,452 @@
+"""Saves a whole cluster to one file, and makes a cluster from such a file: ``mk8s backup``.
+
+The file is a gzipped tar archive of ``backup.json``, then the cluster's directory without what running leaves there,
+then ``store.db``, a snapshot in etcd's format. A restored directory is to ``up`` a copied or moved one.
+"""
+
+import asyncio
+import contextlib
+import gzip
+import os
+import shlex
+import tarfile
+import tempfile
+import zlib
+from base64 import b64decode
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from minik8s.apimachinery import names
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import keyfiles
+from minik8s.cluster.machines import sharedsettings, storepeers
+from minik8s.cluster.operations._phases import lifecycle, runner
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations._rewrites import localize, userfiles
+from minik8s.cluster.operations.lifecycle import down
+from minik8s.cluster.operations.nodes import rejoin
+from minik8s.cluster.operations.recovery import _archive, _livestore, datadirs, repair
+from minik8s.cluster.planning import apibalancer, flagfiles, machine
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of, store_members
+from minik8s.cluster.state import disk, failure, origin, selection
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.inventory import Inventory, Kind, classify
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import statefile
+from minik8s.componentbase.linux.privileges import has_root
+
+#: Format 1 has neither devices nor the files that flags name.
+_FORMAT = 2
+_HEADER = "backup.json"
+_STORE = "store.db"
+_API_SERVERS = "/registry/masterleases/"
+_IMAGES = "nodes/.images/"
+_MAX_HEADER_BYTES = 1 << 16
+_CHUNK_BYTES = 1 << 20
+#: What a killed command leaves in the cluster's directory.
+_SCRATCH = ".backup."
+
+
+# -- save --
+
+
+def save(home: Home, file: Path, progress: Progress) -> None:
+    """Save a stopped or running cluster to the new ``file``. Raises ClusterError if pods write to volumes meanwhile."""
+    with failure.exclusively(home, progress.note):
+        check_target(home, file)
+        Inventory(home).require_data()
+        datadirs.finish_rebuild(home)
+        spec = repair.local_spec(home)
+        down.with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=spec.rootless)
+    if spec.runtime != "native":
+        progress.note(f"the images in {spec.runtime} are not in the backup")
+
+
+def check_target(home: Home, file: Path) -> None:
+    if os.path.lexists(file):
+        raise ClusterError(f"{file} exists: remove it, or choose another name")
+    if not file.parent.is_dir():
+        raise ClusterError(f"{file.parent} is not a folder")
+    if file.parent.resolve().is_relative_to(home.path.resolve()):
+        raise ClusterError(f"{file} would be inside the cluster's folder: choose another place")
+
+
+def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
+    _remove_interrupted(home)
+    contents = Inventory(home)
+    with tempfile.TemporaryDirectory(prefix=_SCRATCH, dir=home.path) as directory:
+        scratch = Path(directory)
+        (scratch / "partial").symlink_to(statefile.partial_path(file.absolute()))
+        location = origin.former(home.path) or os.path.realpath(home.path)
+        header = {"format": _FORMAT, "name": home.name, "location": location}
+        if spec.uses_compose:
+            shape = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
+            header["compose"] = shape | {"service-cidr": spec.service_cidr}
+        (scratch / _HEADER).write_bytes(orjson.dumps(header))
+        versions = _volume_versions(home)
+        _save_store(home, spec, scratch / _STORE)
+        stored = datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
+        _check_volumes(contents, localize.volumes(stored.values, spec, home), home, progress)
+
+        copies = scratch / flagfiles.FOLDER
+        userfiles.embed(spec, home, location, copies, progress)
+        added = {str(path.relative_to(scratch)): path for path in (copies, *copies.iterdir())}
+        (scratch / home.spec_file.name).write_bytes(orjson.dumps(spec.as_dict()))
+        added |= {name: scratch / name for name in (home.spec_file.name, _STORE)}
+        left_out = _left_out(contents, home, progress) | {_HEADER, *added} | _store_files(home)
+        with (
+            statefile.writing(file) as output,
+            _volumes_unchanged(home, versions),
+            tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as archive,
+        ):
+            _archive.add(archive, scratch / _HEADER, _HEADER)
+            for top in sorted(os.listdir(home.path)):
+                for name, _ in _archive.walk(home.path, top, lambda name: name not in left_out and _is_saved(name)):
+                    _archive.add(archive, home.path / name, name)
+            for name, path in added.items():
+                _archive.add(archive, path, name)
+
+
+def _remove_interrupted(home: Home) -> None:
+    """Delete what a ``save`` that was killed left, here and beside its target. Call with the cluster's lock."""
+    for scratch in home.path.glob(f"{_SCRATCH}*"):
+        if (scratch / "partial").is_symlink() and not origin.former(home.path):
+            (scratch / "partial").readlink().unlink(missing_ok=True)
+        down.remove_folder(scratch)
+
+
+def _is_saved(name: str) -> bool:
+    return name != "etcd" and classify(name)[0] not in (Kind.LOCAL, Kind.RUNTIME)
+
+
+def _store_files(home: Home) -> set[str]:
+    """Return the names of the members' data, which may lie among a node's files. The snapshot stands for it."""
+    return {f"{member.directory.relative_to(home.path)}/member" for member in store_members(home).values()}
+
+
+def _left_out(contents: Inventory, home: Home, progress: Progress) -> set[str]:
+    """Name and return the user's own files behind links and mounts. Those in the directory itself are saved."""
+    disks = [*contents.links, *contents.users_mounts()]
+    foreign = [name for name, kind in contents.entries.items() if kind is Kind.FOREIGN]
+    names = {name for name in foreign if name.endswith("lost+found") or any(map(Path(name).is_relative_to, disks))}
+    for name in foreign:
+        if name in names or name in (_HEADER, _STORE):
+            progress.note(f"{home.path / name} is not the cluster's, and not in the backup")
+        elif (home.path / name).is_symlink():
+            progress.note(f"{home.path / name} is saved as a link, without what it leads to")
+    return names
+
+
+def _check_volumes(contents: Inventory, volumes: list[localize.Volume], home: Home, progress: Progress) -> None:
+    """Raise ClusterError if the data of a bound volume is missing, and name the volumes that are kept elsewhere."""
+    for volume in volumes:
+        name = f"nodes/{volume.node}/local-volumes/{volume.name}"
+        if not volume.node:
+            progress.note(f"volume {volume.name} was not provisioned on this machine: its data is not in the backup")
+        elif volume.is_bound and name not in contents.entries:
+            was_deleted = (home.node(volume.node) / "deleted-volumes" / volume.name).exists()
+            if not was_deleted:
+                raise ClusterError(
+                    f"the data of volume {volume.name} is missing from {home.path / name}, so no backup was saved: "
+                    "mount its disk, or delete its claim"
+                )
+
+
+def _save_store(home: Home, spec: Spec, target: Path) -> None:
+    if member := repair.answering_member(home, spec):
+        asyncio.run(_download_snapshot(home, member, target))
+    elif provider_of(home).is_running():
+        raise ClusterError(
+            f"the store does not answer; to save its files, stop it first: mk8s down --name {home.name}"
+            + disk.hint(home)
+        )
+    else:
+        datadirs.export(home, repair.newest_of_quorum(home, spec).source, target)
+
+
+async def _download_snapshot(home: Home, member: str, target: Path) -> None:
+    async with _livestore.client(home, member, "no backup was saved") as client:
+        response = await client.request("POST", "/v3/maintenance/snapshot", body={})
+    with target.open("wb") as file:
+        for line in response.content.splitlines():
+            message = orjson.loads(line)
+            if "result" not in message:
+                raise ClusterError(f"the store could not make a snapshot: {message.get('error')}{disk.hint(home)}")
+            file.write(b64decode(message["result"].get("blob", "")))
+
+
+@contextlib.contextmanager
+def _volumes_unchanged(home: Home, before: set[tuple[str, int, int]]) -> Iterator[None]:
+    """Raise ClusterError if a volume has changed by the end of the block: its files would be of different moments."""
+    try:
+        yield
+    except OSError:  # perhaps of a file that was removed or truncated meanwhile
+        _require_versions(home, before)
+        raise
+    _require_versions(home, before)
+
+
+def _volume_versions(home: Home) -> set[tuple[str, int, int]]:
+    versions = set()
+    store = _store_files(home)
+    for volume, kind in Inventory(home).entries.items():
+        if kind is not Kind.VOLUME or volume.startswith(_IMAGES):
+            continue
+        try:
+            for name, status in _archive.walk(home.path, volume, lambda name: name not in store and _is_saved(name)):
+                versions.add((name, status.st_size, status.st_ctime_ns))
+        except FileNotFoundError as error:
+            raise _volume_changed(home, error.filename) from None
+    return versions
+
+
+def _require_versions(home: Home, versions: set[tuple[str, int, int]]) -> None:
+    if changed := _volume_versions(home) ^ versions:
+        raise _volume_changed(home, home.path / max(changed)[0])
+
+
+def _volume_changed(home: Home, path: Path | str) -> ClusterError:
+    return ClusterError(
+        f"{path} changed while it was being saved, so the backup would be inconsistent; "
+        f"stop the cluster first: mk8s down --name {home.name}"
+    )
+
+
+# -- restore --
+
+
+def saved_name(file: Path) -> str:
+    """Return the name of the cluster that was saved to ``file``."""
+    with _reading(file) as (_, _, header):
+        return str(header["name"])
+
+
+def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False, dry_run: bool = False) -> None:
+    """Make the stopped cluster ``home`` from a backup.
+
+    With ``replace``, an existing cluster is stopped and moved aside, but only once the backup has proved to be whole.
+    """
+    command = ["mk8s", "backup", "restore", str(file.absolute()), "--replace", "--name", home.name]
+    with failure.exclusively(home, progress.note):
+        journal = Journal(home, "restore-backup", shlex.join(command))
+        runner.run(_restore_phases(file, journal, progress, replace=replace), journal, progress, dry_run=dry_run)
+
+
+def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace: bool) -> list[Phase]:
+    home = journal.home
+    staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
+    with _reading(file, verify=False) as (_, _, header):
+        shape = header.get("compose")
+    if shape:  # the saved cluster's data were in volumes, so there is no directory to rename
+        from minik8s.cluster.operations.recovery import _composerestore
+
+        if selection.TOOLBOX_VARIABLE not in os.environ:  # the phases below run in there, and recover there
+            in_toolbox = partial(_composerestore.restore, file, shape, home, progress, replace=replace)
+            return [
+                Phase("toolbox", "restore into the volumes of a Compose project", in_toolbox, changes_cluster=False)
+            ]
+        has_data = _composerestore.has_data()
+        swap = [Phase("move-in", "fill the volumes", partial(_composerestore.move_in, staged, home, progress))]
+    elif not home.exists() and selection.CLONE_VARIABLE in os.environ:
+        raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
+    else:
+        has_data = os.path.lexists(home.path)
+        swap = [*(_making_way(journal, progress) if has_data else ()), _moving_in(staged, home)]
+    if has_data and not replace:
+        raise ClusterError(
+            f"cluster {home.name} exists: choose another --name, or add --replace to move that one aside"
+        )
+
+    def in_staged(work: Callable[[], None]) -> Callable[[], None]:
+        return lambda: down.with_pod_owners(staged, work, is_rootless=False if shape else None)
+
+    unpack = in_staged(partial(_stage, file, staged, home, progress))
+    derive = in_staged(partial(_derive, staged, home, progress))
+    discard = in_staged(partial(_discard, staged))
+    return [
+        Phase("unpack", "unpack and verify the backup", unpack, undo=discard, changes_cluster=False),
+        Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, changes_cluster=False),
+        *swap,
+        Phase("clean-up", "remove the scratch files", discard, changes_cluster=False),
+    ]
+
+
+def _derive(staged: Home, home: Home, progress: Progress) -> None:
+    spec = Spec.load(staged)
+    rejoin.derive_from_keys(staged, spec)
+    saved, replaced = (keyfiles.read_certificate(each.pki / "ca.crt") for each in (staged, home))
+    if saved and replaced and saved.public_key() != replaced.public_key():
+        progress.note(f"the backup has other keys than the cluster; if they leaked: mk8s rotate-ca --name {home.name}")
+
+
+def _stage(file: Path, staged: Home, home: Home, progress: Progress) -> None:
+    """Turn a backup into a complete, synced cluster directory, which is to become ``home``."""
+    _discard(staged)
+    staged.path.mkdir(mode=0o700, parents=True)
+    with _reading(file) as (archive, header_entry, header):
+        extraction = _archive.Extraction(archive, staged.path, header_entry)
+        while entry := archive.next():
+            is_special_store = entry.name == _STORE and not entry.isreg()
+            if is_special_store or not _is_saved(entry.name):
+                raise _archive.InvalidArchive(f"unexpected entry {entry.name!r}")
+            extraction.extract(entry)
+        extraction.finish()
+        spec = _restored_spec(staged, progress)
+    try:
+        changes = _part_from_others(staged, spec, home, header["location"], progress)
+        datadirs.rebuild(staged, spec, staged.path / _STORE, changes, rewinds=True)
+    except datadirs.DamagedStore as error:
+        raise _invalid(file, str(error).replace(f"{staged.path}/", "")) from None
+    (staged.path / _STORE).unlink()
+    staged.create()
+    spec.save(staged)
+    statefile.write(staged.path / origin.LOCATION, os.fsencode(header["location"]) + b"\n")
+    for seal in staged.path.glob(f"{_IMAGES}seals/*"):  # a layer's checksum counts its devices
+        layer = f"{_IMAGES}layers/{seal.name}/"
+        if header["format"] == 1 or any(name.startswith(layer) for name in extraction.incomplete):
+            seal.unlink()
+    statefile.sync_tree(staged.path)
+    for path in userfiles.missing(spec, staged, header["location"]):
+        progress.note(f"{path} is neither in the backup nor on this machine: put it there before up")
+    if lost := extraction.incomplete:
+        progress.note(
+            f"{len(lost)} files, such as {lost[0]}, are devices, or have owners or attributes, beyond this user"
+        )
+
+
+def _restored_spec(staged: Home, progress: Progress) -> Spec:
+    """Check that the extracted files make a cluster, and return its spec as it is for this user."""
+    for name in (staged.spec_file.name, "pki/ca.key", _STORE):
+        if not (staged.path / name).is_file():
+            raise _archive.InvalidArchive(f"{name} is missing")
+    try:
+        spec = Spec.from_dict(orjson.loads(staged.spec_file.read_bytes()))
+        is_valid = datadirs.peer_urls(staged, spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
+    except (ClusterError, ValueError, TypeError, KeyError, AttributeError):
+        is_valid = False
+    if not is_valid:
+        raise _archive.InvalidArchive(f"{staged.spec_file.name} is invalid")
+    spec.name = staged.name
+    spec.rootless = spec.bridged and spec.runtime != "docker" and not has_root()
+    if spec.rootless:
+        spec.settings.pop("subnet", None)
+    return spec
+
+
+def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progress: Progress) -> dict[str, bytes | None]:
+    """Prepare a control plane that was one of several to be the only one. Return the changes to its stored objects."""
+    if not spec.admits_control_planes:
+        return {}
+    values = datadirs.read(staged, staged.path / _STORE).values
+    # An earlier release's backup names the other control planes only in its objects.
+    servers = {key.removeprefix(_API_SERVERS) for key in values if key.startswith(_API_SERVERS)}
+    guessed = [f"https://{address}:2379" for address in sorted(servers - {machine.address(spec), spec.host_address})]
+    others = storepeers.load(staged).others or guessed
+    storepeers.save(staged, storepeers.Record(others))
+    apibalancer.servers_file(staged).unlink(missing_ok=True)
+    if others:
+        progress.note("the restored store has only this machine's members: up refuses while another control plane runs")
+    changes = localize.without_other_planes(values, spec, staged)
+    address = machine.address(spec)
+    is_elsewhere = not rejoin.is_local(address)
+    if is_elsewhere:
+        statefile.write(rejoin.saved_address_file(staged), address.encode())
+        changes[sharedsettings.KEY] = None  # a new CA could not decrypt it; the host agent stores this machine's copy
+        progress.note(f"to take the saved machine's place, give this one the address {address} before up")
+        progress.note("otherwise up makes it a separate cluster, with new CAs")
+    if spec.host_is_node:
+        spec.settings["joined"].pop("store", None)
+    elif is_elsewhere:
+        del spec.settings["store"]
+        return changes  # `up` relocates a store that has only local members
+    return {**localize.changes(values, spec, home, former, keys_in=staged), **changes}
+
+
+@contextlib.contextmanager
+def _reading(file: Path, *, verify: bool = True) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dict[str, Any]]]:
+    """Yield a backup's archive, and the entry and content of its header. Raises ClusterError for any other file."""
+    try:
+        with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
+            yield archive, *_read_header(archive)
+            while verify and stream.read(_CHUNK_BYTES):  # gzip verifies its checksum at the end
+                pass
+    except (_archive.InvalidArchive, tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError) as error:
+        raise _invalid(file, str(error)) from None
+    except (ValueError, ArithmeticError) as error:  # a number or name that no file can have
+        raise _invalid(file, str(error)) from None
+
+
+def _read_header(archive: tarfile.TarFile) -> tuple[tarfile.TarInfo, dict[str, Any]]:
+    entry = archive.next()
+    is_header = entry and entry.name == _HEADER and entry.isreg() and entry.size < _MAX_HEADER_BYTES
+    content = archive.extractfile(entry) if entry and is_header else None
+    header = orjson.loads(content.read()) if content else None
+    if not isinstance(header, dict) or not all(isinstance(header.get(key), str) for key in ("name", "location")):
+        raise _archive.InvalidArchive(f"it does not start with a valid {_HEADER}")
+    if header.get("format") not in (1, _FORMAT):
+        raise _archive.InvalidArchive(f"it has format {header.get('format')}, which needs a newer minik8s")
+    assert entry is not None
+    return entry, header
+
+
+def _invalid(file: Path, reason: str) -> ClusterError:
+    return ClusterError(
+        f"{file} is damaged, or not from mk8s backup save ({reason}); nothing was changed: use another backup"
+    )
+
+
+def _making_way(journal: Journal, progress: Progress) -> list[Phase]:
+    """Return the phases that stop the existing cluster and set it aside."""
+    home = journal.home
+    asides: list[Path] = []
+
+    def stop() -> None:
+        with contextlib.suppress(ClusterError):
+            Spec.load(home)  # renames a damaged cluster.json, which would keep the cluster from being stopped
+            journal.facts["was-running"] = provider_of(home).is_running()
+        lifecycle.stop(home, progress)
+
+    def start() -> None:
+        if journal.facts.get("was-running"):
+            lifecycle.start(home, progress)
+
+    def set_aside() -> None:
+        asides.append(aside := down.set_aside(home))
+        journal.finish(moved_to=Home.at(aside))
+        progress.done(f"the previous cluster {home.name} is kept in {aside}")
+        progress.done(f"to delete it: {down.purge_command(aside)}")
+
+    def put_back() -> None:
+        for aside in asides:
+            _rename(aside, home.path)
+            aside.parent.rmdir()
+
+    return [
+        Phase("stop", f"stop cluster {home.name}", stop, undo=start),
+        Phase("set-aside", f"move {home.path} aside", set_aside, undo=put_back),
+    ]
+
+
+def _moving_in(staged: Home, home: Home) -> Phase:
+    def move_out() -> None:
+        if not staged.path.exists():
+            staged.path.parent.mkdir(mode=0o700, exist_ok=True)
+            _rename(home.path, staged.path)
+
+    return Phase("move-in", f"create {home.path}", partial(_rename, staged.path, home.path), undo=move_out)
+
+
+def _rename(source: Path, target: Path) -> None:
+    source.rename(target)
+    statefile.sync(target.parent)
+
+
+def _discard(staged: Home) -> None:
+    if staged.path.parent.exists():
+        down.remove_folder(staged.path.parent)

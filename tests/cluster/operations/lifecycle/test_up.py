@@ -1,0 +1,112 @@
+"""The options that ``up`` rejects before starting anything."""
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from minik8s.cli.local import lifecycle
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import ipv6, network, ports, rootless
+from minik8s.cluster.machines import tokens
+from minik8s.cluster.operations.lifecycle import launcher
+from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
+from minik8s.cluster.operations.lifecycle.up import UpOptions, up
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers._allocation import allocate_network
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from tests.ports import free_port
+
+DUAL = {"dual": True}
+
+
+def shape(options: UpOptions, before: Spec | None = None, why_not: str = "") -> Spec:
+    return desired_spec("demo", options, before, why_not)
+
+
+@pytest.mark.binary("ip6tables")
+def test_dual_stack_requires_node_network_namespaces() -> None:
+    assert shape(UpOptions(settings=DUAL)).dual
+    with pytest.raises(
+        ClusterError, match="ipFamily: dual needs nodes with networks of their own, and iptables is missing"
+    ):
+        shape(UpOptions(settings=DUAL), why_not="iptables is missing")
+
+
+def test_ip_families_of_an_existing_cluster_cannot_change() -> None:
+    """Existing nodes and objects already have their addresses."""
+    assert shape(UpOptions(), Spec("demo", settings=DUAL)).dual
+    for before, wanted in (({}, DUAL), (DUAL, {"dual": False})):
+        with pytest.raises(ClusterError, match=r"to change networking\.ipFamily take it down with its data"):
+            shape(UpOptions(settings=wanted), Spec("demo", settings=before))
+
+
+def test_other_machines_do_not_join_the_kubeadm_layout() -> None:
+    with pytest.raises(ClusterError, match="cannot join a cluster with the kubeadm layout"):
+        tokens.joinable(Spec("demo", settings={"layout": "kubeadm"}))
+
+
+def test_other_machines_do_not_join_a_cluster_with_ipv6() -> None:
+    with pytest.raises(ClusterError, match="cannot join a dual-stack cluster"):
+        tokens.joinable(Spec("demo", settings={**DUAL, "hosts": ["192.0.2.1"]}))
+
+
+def test_dual_stack_is_rejected_if_the_kernel_has_no_ipv6(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ipv6, "_CONF", Path("/nowhere"))
+    with pytest.raises(ClusterError, match="impossible here: the kernel has no IPv6"):
+        shape(UpOptions(settings=DUAL))
+
+
+def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module, name in ((rootless, "enter_host"), (rootless, "share_loopback"), (network, "ensure")):
+        monkeypatch.setattr(module, name, lambda *_, **__: None)
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    home = Home("demo")
+    spec = Spec("demo", rootless=True)
+    home.create()
+    spec.ports = {endpoint: free_port() for endpoint in spec.preferred_ports()}
+    before = dict(spec.ports)
+    try:
+        allocate_network(spec, home, os.getpid(), set(), UpOptions(), Progress(quiet=True))
+    finally:
+        ports.release()
+    assert spec.ports == before
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        ([], ("filed", ["a", "b"], 2, 7443)),
+        (["--nodes", "0"], ("filed", [], 2, 7443)),
+        (["--nodes", "1"], ("filed", ["a"], 2, 7443)),
+        (["--name", "default", "--api-port", "0"], ("default", ["a", "b"], 2, 0)),
+        (["--apiservers", "0"], "--apiservers 0: use 1 to 9"),
+        (["--etcd", "0"], "--etcd 0: a store has"),
+    ],
+)
+def test_flags_override_the_configuration_also_when_zero(flags, expected, tmp_path, monkeypatch, capsys) -> None:
+    def stop_with_the_shape(options: UpOptions, progress: Progress) -> None:
+        raise ClusterError((options.name, (spec := shape(options)).node_names, spec.apiservers, options.api_port))
+
+    monkeypatch.setattr(launcher, "up", stop_with_the_shape)
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    file = tmp_path / "cluster.yaml"
+    file.write_text(
+        "{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4, name: filed, apiservers: 2,"
+        " nodes: [{name: a}, {name: b}], networking: {apiServerPort: 7443}}"
+    )
+    assert lifecycle.up(["--config", str(file), *flags]) == 1
+    assert capsys.readouterr().err.startswith(f"error: {expected}")
+
+
+def test_a_new_cluster_may_not_hide_the_clones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("docker-compose.yml", "small.yml", "kubeconfig"):
+        (tmp_path / name).write_text("mk8s-compose")
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
+    with pytest.raises(ClusterError, match="docker compose up -d, or choose another --name"):
+        up(UpOptions("compose"), Progress(quiet=True))
+    assert not Home("compose").exists()
