@@ -10,15 +10,15 @@ from minik8s.apiserver.admission._imagepolicy import ImagePolicyWebhook
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.handlers.listoptions import Continue
-from tests.apiserver.admission.test_serviceaccounts import admission
-from tests.apiserver.admission.test_webhooks import configure, hooks  # noqa: F401
+from tests.apiserver.admission.fakes import admission
+from tests.apiserver.admission.webhooks import configure, hooks  # noqa: F401
 from tests.apiserver.authentication import identity_server
+from tests.apiserver.backend import backend, base  # noqa: F401
 from tests.apiserver.conftest import ANY_STORE, http_client
+from tests.apiserver.extensions.definitions import DEFINITIONS, establish
 from tests.apiserver.extensions.made import definition, version
-from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 from tests.apiserver.harness import Pki
 from tests.apiserver.manifests import pod
-from tests.apiserver.test_proxies import backend, base  # noqa: F401
 
 
 @ANY_STORE

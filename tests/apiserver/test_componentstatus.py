@@ -4,7 +4,7 @@ from minik8s.apimachinery import meta
 from minik8s.apiserver.protobuf import MEDIA_TYPE
 from minik8s.apiserver.protobuf.decode import decode_body
 from tests.apiserver.conftest import Api
-from tests.apiserver.test_watches import TABLE
+from tests.apiserver.watching import TABLE
 
 STATUSES = "/api/v1/componentstatuses"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"

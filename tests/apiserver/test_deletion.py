@@ -4,7 +4,7 @@ import asyncio
 
 from tests.apiserver.conftest import Api
 from tests.apiserver.manifests import config_map, deployment, pod
-from tests.apiserver.test_watches import watching
+from tests.apiserver.watching import watching
 
 
 async def test_delete_returns_a_status_and_removes_the_object(api: Api, namespace: str) -> None:

@@ -5,9 +5,9 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 
 from tests.apiserver.conftest import ANY_STORE, Api, http_client
+from tests.apiserver.fake_kubelet import FakeKubelet, kubelet  # noqa: F401
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.apiserver.manifests import pod
-from tests.apiserver.test_kubelet_streams import FakeKubelet, kubelet  # noqa: F401
 
 pytestmark = ANY_STORE
 

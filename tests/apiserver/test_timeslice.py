@@ -2,7 +2,6 @@
 
 import asyncio
 import contextvars
-import itertools
 from types import SimpleNamespace
 
 import orjson
@@ -21,21 +20,10 @@ from minik8s.apiserver.protobuf import decode_body
 from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.apiserver.storage import Store
 from minik8s.apiserver.timeslice import Account, ClientGone, as_server_work, set_direct, sliced
-from minik8s.componentbase import preemption
 from minik8s.componentbase.formats import yamlwriter
 from minik8s.componentbase.preemption import checkpoint, checkpointed, uninterrupted
 from minik8s.componentbase.world import World, enter
-
-CHECKPOINTS_A_SLICE = 10
-
-
-def count_time(monkeypatch):
-    """Make time pass by one at each reading of the clock, so that a slice lasts a fixed number of checkpoints."""
-    clock = itertools.count().__next__
-    monkeypatch.setattr(preemption, "monotonic", clock)
-    monkeypatch.setattr(timeslice, "monotonic", clock)
-    monkeypatch.setattr(timeslice, "SLICE_SECONDS", CHECKPOINTS_A_SLICE)
-    monkeypatch.setattr(timeslice._BACKGROUND, "used", 0.0)
+from tests.apiserver.slices import CHECKPOINTS_A_SLICE, count_time
 
 
 @pytest.fixture(autouse=True)

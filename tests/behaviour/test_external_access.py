@@ -10,7 +10,7 @@ from functools import partial
 import pytest
 
 from minik8s.testing import Cluster
-from tests.addons.ingress.test_controller import definition
+from tests.addons.ingress.objects import definition
 from tests.behaviour.differences import (
     INTERNAL_GATEWAYS,
     LOOPBACK_GATEWAYS,

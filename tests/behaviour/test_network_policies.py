@@ -2,28 +2,17 @@
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 import pytest
 
 from minik8s.testing import Cluster
 from minik8s.testing.cluster import KubectlError
 from tests.behaviour.pods import http_get
+from tests.behaviour.policies import pod, policy
 
 #: The nodes on which client pods run.
 NODES = ("node-1", "node-2")
 WEB = {"app": "web"}
-
-
-def pod(name: str, command: str, **more: Any) -> dict[str, Any]:
-    container = {"name": "c", "image": "mk8s.local/host", "command": ["/bin/sh", "-c", command]}
-    spec = {"terminationGracePeriodSeconds": 0, "containers": [container], **more}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
-
-
-def policy(name: str, **spec: Any) -> dict[str, Any]:
-    kind = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy"}
-    return {**kind, "metadata": {"name": name}, "spec": {"podSelector": {}, **spec}}
 
 
 @pytest.fixture

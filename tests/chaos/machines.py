@@ -6,7 +6,7 @@ from pathlib import Path
 
 from minik8s.componentbase import clock
 from tests.cluster.machines.lan import Lan
-from tests.e2e.test_machines import OnLan, join_command
+from tests.e2e.machines import OnLan, join_command
 from tests.security.wires import run
 
 NAMES = ("first", "second", "third")

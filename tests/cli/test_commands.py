@@ -14,6 +14,7 @@ import pytest
 from minik8s.componentbase.auth.kubeconfig import Config
 from tests.apiserver.harness import REPOSITORY
 from tests.cli.conftest import MK8S, POD_STATUS, Commands
+from tests.cli.tables import without_ages
 from tests.waiting import stretched
 
 pytestmark = pytest.mark.binary("kubectl")
@@ -225,11 +226,6 @@ def furnished(commands: Commands) -> Commands:
 def test_read_commands_print_the_same_as_kubectl(furnished: Commands, words: str) -> None:
     ours, theirs = furnished.mk8s(*words.split(" ")), furnished.kubectl(*words.split(" "))
     assert without_ages(ours) == without_ages(theirs)
-
-
-def without_ages(text: str) -> str:
-    """Mask ages, which differ between the two runs, and the padding that their width decides."""
-    return re.sub(r"\b(?:(?:\d+m)?\d+s|AGE)\b *|(?<=   )\d+m(?:   +|(?=\n))", "AGE ", text)
 
 
 def test_describe_node_prints_kubectls_fields(furnished: Commands) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.conftest import HAS_KUBECTL_1_33, KUBECTL, MK8S, NEEDS_KNOWN_KUBECTL, Commands
-from tests.cli.test_commands import without_ages
+from tests.cli.tables import without_ages
 
 pytestmark = pytest.mark.binary("kubectl")
 

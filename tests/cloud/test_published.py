@@ -3,8 +3,8 @@
 from minik8s.cloud._published import PortPublisher
 from minik8s.cloud.services import ServiceController
 from minik8s.kubeclient import Client, Config, InformerFactory
+from tests.cloud.fake_engine import FakeEngine, cloud, nodes, service
 from tests.cloud.serving import api_server, client_of, running
-from tests.cloud.test_docker import FakeEngine, cloud, nodes, service
 from tests.waiting import eventually_async
 
 

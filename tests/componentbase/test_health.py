@@ -1,14 +1,9 @@
 import socket
 
-import httpx
 import pytest
 
 from minik8s.componentbase.health import HealthServer
-
-
-async def ask(server: HealthServer, path: str) -> httpx.Response:
-    async with httpx.AsyncClient(trust_env=False, timeout=60) as client:
-        return await client.get(f"http://127.0.0.1:{server.port}{path}")
+from tests.componentbase.asgi import ask
 
 
 async def test_failing_readiness_check_does_not_fail_liveness() -> None:

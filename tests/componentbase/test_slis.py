@@ -1,7 +1,7 @@
 """``/metrics/slis`` of the components that have only a health server."""
 
 from minik8s.componentbase.health import HealthServer
-from tests.componentbase.test_health import ask
+from tests.componentbase.asgi import ask
 
 
 async def test_latest_result_and_totals_of_each_check_are_served() -> None:

@@ -8,7 +8,7 @@ import pytest
 from minik8s.apimachinery.resources import by_kind
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.rest import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
-from tests.apiserver.registry.test_http_round_trip import OBJECTS, lost
+from tests.apiserver.registry.roundtrip import OBJECTS, lost
 
 NOW = "2030-01-01T00:00:00Z"
 CONDITION = {"type": "Checked", "status": "True", "reason": "Test", "message": "by a test", "lastTransitionTime": NOW}

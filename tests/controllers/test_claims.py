@@ -3,7 +3,7 @@
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client
-from tests.controllers.test_cluster import namespace
+from tests.controllers.workloads import namespace
 from tests.simulation.virtual import control_plane, simulated  # noqa: F401
 from tests.waiting import eventually_async
 

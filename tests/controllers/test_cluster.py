@@ -2,7 +2,6 @@
 
 import copy
 import signal
-from typing import Any
 
 import pytest
 
@@ -15,29 +14,9 @@ from tests.apiserver.extensions.made import definition, instance, version
 from tests.apiserver.harness import ApiServer
 from tests.controllers.conftest import NODES, Manager
 from tests.controllers.hollow import Hollow
+from tests.controllers.workloads import namespace, template, workload
 from tests.simulation.virtual import control_plane, simulated  # noqa: F401
 from tests.waiting import eventually_async
-
-
-async def namespace(client: Client, name: str) -> str:
-    """A fresh namespace in which pods may be created."""
-    await client.resource("v1", "namespaces").create({"metadata": {"name": name}})
-    accounts = client.resource("v1", "serviceaccounts")
-    await eventually_async(lambda: accounts.get("default", name), f"ServiceAccount of {name}", ignoring=ApiError)
-    return name
-
-
-def template(app: str, image: str = "img:1", **spec: Any) -> Object:
-    return {"metadata": {"labels": {"app": app}}, "spec": {"containers": [{"name": "c", "image": image}], **spec}}
-
-
-def workload(kind: str, name: str, where: str, **spec: Any) -> Object:
-    return {
-        "apiVersion": "apps/v1",
-        "kind": kind,
-        "metadata": {"name": name, "namespace": where},
-        "spec": {"selector": {"matchLabels": {"app": name}}, "template": template(name), **spec},
-    }
 
 
 async def pods_of(client: Client, where: str, app: str) -> list[Object]:

@@ -1,18 +1,12 @@
 from datetime import UTC, datetime
-from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.cron import Schedule, ScheduleError
-from minik8s.apimachinery.meta import Object
 from minik8s.controllers.cronjob.plan import SCHEDULED, reconcile
-from tests.controllers.objects import metadata
-
-
-def at(text: str, zone: Any = UTC) -> float:
-    return datetime.fromisoformat(text).replace(tzinfo=zone).timestamp()
+from tests.controllers.cronjobs import NOW, at, cronjob, job
 
 
 def following(schedule: str, when: str) -> str | None:
@@ -63,28 +57,6 @@ def test_of_missed_times_only_the_last_counts(schedule: str, expected: str) -> N
     found = Schedule(schedule).last_between(at("2026-11-01T00:00:00"), at("2027-01-01T10:07:30"))
     assert found is not None
     assert datetime.fromtimestamp(found, UTC).strftime("%H:%M") == expected
-
-
-NOW = at("2027-01-01T10:07:30")
-
-
-def cronjob(**spec: Any) -> Object:
-    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"template": {}}}
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "CronJob",
-        "metadata": metadata("tick", creationTimestamp="2027-01-01T10:00:00Z"),
-        "spec": {"schedule": "* * * * *", "jobTemplate": template, **spec},
-    }
-
-
-def job(name: str, end: str = "", started: str = "2027-01-01T10:00:00Z") -> Object:
-    status: Object = {"startTime": started}
-    if end:
-        status["conditions"] = [{"type": end, "status": "True", "lastTransitionTime": started}]
-        if end == "Complete":
-            status["completionTime"] = started
-    return {"metadata": metadata(name), "status": status, "spec": {}}
 
 
 def test_a_job_that_is_due_is_named_by_its_time() -> None:

@@ -1,5 +1,3 @@
-from typing import Any
-
 import orjson
 import pytest
 
@@ -10,26 +8,8 @@ from minik8s.controllers.daemonset.backoff import FailedPodBackoff
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of, tolerations
 from minik8s.controllers.daemonset.plan import reconcile
 from minik8s.controllers.history import make
-from tests.controllers.objects import NOW, metadata, node, pod, template
-
-
-def daemon_set(**spec: Any) -> Object:
-    body = {"selector": {"matchLabels": {"app": "agent"}}, "template": template(labels={"app": "agent"}), **spec}
-    return {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": metadata("agent"), "spec": body, "status": {}}
-
-
-def nodes(count: int) -> list[Object]:
-    return [node(f"n{number}") for number in range(count)]
-
-
-def daemon(where: str, revision: str = "new", **facts: Any) -> Object:
-    return pod(
-        f"agent-{where}-{revision}", node=where, labels={"app": "agent", "controller-revision-hash": revision}, **facts
-    )
-
-
-def taint(effect: str, key: str = "gpu") -> Object:
-    return {"key": key, "effect": effect}
+from tests.controllers.daemonsets import daemon, daemon_set, nodes, taint
+from tests.controllers.objects import NOW, node, template
 
 
 def test_every_node_without_a_pod_gets_one() -> None:

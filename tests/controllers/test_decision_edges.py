@@ -7,11 +7,10 @@ from minik8s.apimachinery.cron import Schedule
 from minik8s.controllers import nodehealth
 from minik8s.controllers.cronjob import plan as cronjobs
 from minik8s.controllers.persistentvolumes.plan import Bind, Unbind, claim_status, mismatch, volume_step
+from tests.controllers.cronjobs import NOW, cronjob, job
 from tests.controllers.objects import node, pod, stamp
-from tests.controllers.persistentvolumes.making import claim, link, volume
-from tests.controllers.persistentvolumes.test_plan import COMPLETE, next_for
-from tests.controllers.test_cronjob import NOW, cronjob, job
-from tests.controllers.test_garbagecollector import graph, judged, thing, waiting
+from tests.controllers.owners import graph, judged, thing, waiting
+from tests.controllers.persistentvolumes.making import COMPLETE, claim, link, next_for, volume
 
 EVERY_MINUTE = Schedule("* * * * *")
 

@@ -1,27 +1,15 @@
 import copy
 import random
 
-from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import endpoints, endpointslice
 from minik8s.controllers.endpointslice import MAX_ENDPOINTS, Changes, desired, reconcile
-from tests.controllers.objects import metadata, pod, service
+from tests.controllers.objects import pod, service
+from tests.controllers.slices import apply
 
 
 def many(count: int) -> list[Object]:
     return [pod(f"web-{n}", ip=f"10.1.{n // 250}.{n % 250}") for n in range(count)]
-
-
-def apply(slices: list[Object], changes: Changes) -> list[Object]:
-    by_uid = {meta.uid(s): s for s in slices}
-    for piece in changes.create:
-        about = metadata("made")
-        by_uid[about["uid"]] = {**piece, "metadata": {**about, **piece["metadata"], "name": about["uid"]}}
-    for piece in changes.update:
-        by_uid[meta.uid(piece)] = piece
-    for piece in changes.delete:
-        del by_uid[meta.uid(piece)]
-    return list(by_uid.values())
 
 
 def addresses(slices: list[Object]) -> list[str]:

@@ -7,7 +7,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers.endpointslice import Changes
 from minik8s.controllers.endpointslicemirroring import mirrored, reconcile, wanted
 from tests.controllers.objects import metadata
-from tests.controllers.test_endpointslice import apply
+from tests.controllers.slices import apply
 
 PORTS = [{"name": "sql", "port": 5432, "protocol": "TCP"}]
 

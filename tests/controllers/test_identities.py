@@ -21,7 +21,7 @@ from minik8s.controllers import registry
 from minik8s.kubeclient import ApiError, Client, Config
 from tests.apiserver.harness import ApiServer, Pki, Process, Store, _pem
 from tests.controllers.certificates.made import asked, request
-from tests.controllers.test_cluster import namespace, workload
+from tests.controllers.workloads import namespace, workload
 from tests.waiting import eventually_async
 
 CSR, CLIENT, KUBELET = (

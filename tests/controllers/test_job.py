@@ -2,7 +2,6 @@
 
 import copy
 import random
-from typing import Any
 
 import pytest
 
@@ -13,30 +12,8 @@ from minik8s.controllers.job import failure, indexes
 from minik8s.controllers.job.plan import end_of, reconcile
 from minik8s.controllers.job.pod import FINALIZER, INDEX, make
 from minik8s.controllers.ttlafterfinished import expires
-from tests.controllers.objects import NOW, metadata, pod, stamp, template
-
-
-def job(**spec: Any) -> Object:
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": metadata("once", creationTimestamp=stamp(60)),
-        "spec": {"parallelism": 1, "completions": 1, "template": template(), **spec},
-        "status": {},
-    }
-
-
-def own(
-    name: str, phase: str, *, index: int | None = None, tracked: bool = True, code: int = 1, ago: float = 500
-) -> Object:
-    annotations = {INDEX: str(index)} if index is not None else None
-    found = pod(name, phase=phase, ready=phase == "Running", annotations=annotations)
-    if tracked:
-        found["metadata"]["finalizers"] = [FINALIZER]
-    if phase in ("Succeeded", "Failed"):
-        state = {"terminated": {"exitCode": code if phase == "Failed" else 0, "finishedAt": stamp(ago)}}
-        found["status"]["containerStatuses"] = [{"name": "c", "restartCount": 0, "state": state}]
-    return found
+from tests.controllers.jobs import job, own
+from tests.controllers.objects import NOW, pod, stamp
 
 
 def test_a_new_job_starts_as_many_pods_as_may_run_at_once() -> None:

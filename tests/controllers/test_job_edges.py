@@ -7,8 +7,8 @@ from minik8s.apiserver.registry.kinds._job_status import validate_job_status
 from minik8s.controllers.job import failure
 from minik8s.controllers.job.backoff import FAILURES
 from minik8s.controllers.job.plan import end_of, reconcile
+from tests.controllers.jobs import job, own
 from tests.controllers.objects import NOW, stamp
-from tests.controllers.test_job import job, own
 
 
 def indexed(status=None, **spec):

@@ -9,8 +9,8 @@ from minik8s.apimachinery import meta
 from minik8s.controllers.job import backoff, success
 from minik8s.controllers.job.plan import end_of, reconcile
 from minik8s.controllers.job.pod import make
+from tests.controllers.jobs import job, own
 from tests.controllers.objects import NOW
-from tests.controllers.test_job import job, own
 
 
 def indexed(completions, **spec):

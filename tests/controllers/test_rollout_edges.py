@@ -8,9 +8,9 @@ from minik8s.controllers.daemonset.placement import should_run
 from minik8s.controllers.deployment import plan as deployments
 from minik8s.controllers.deployment import revision
 from minik8s.controllers.statefulset import plan as statefulset
+from tests.controllers.daemonsets import daemon, daemon_set, nodes, taint
 from tests.controllers.objects import NOW, deployment, node, pod, replica_set, stamp, template
-from tests.controllers.test_daemonset import daemon, daemon_set, nodes, taint
-from tests.controllers.test_statefulset import stateful_set
+from tests.controllers.statefulsets import stateful_set
 
 #: The words that describe a pod in the tables below. Without any, it is available and of the new revision.
 FACTS = {

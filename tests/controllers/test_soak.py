@@ -19,7 +19,7 @@ from minik8s.kubeclient.informer import without_managed_fields
 from tests.apiserver.extensions.made import definition
 from tests.apiserver.harness import ApiServer
 from tests.controllers.hollow import hollow_nodes
-from tests.controllers.test_cluster import namespace, workload
+from tests.controllers.workloads import namespace, workload
 from tests.holding import leaked
 from tests.waiting import eventually_async
 

@@ -8,19 +8,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers.history import make, obsolete
 from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
-from tests.controllers.objects import NOW, metadata, pod, template
-
-
-def stateful_set(replicas: int = 3, **spec: Any) -> Object:
-    body = {
-        "replicas": replicas,
-        "serviceName": "db",
-        "selector": {"matchLabels": {"app": "db"}},
-        "template": template(labels={"app": "db"}),
-        **spec,
-    }
-    about = metadata("db")
-    return {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": about, "spec": body, "status": {}}
+from tests.controllers.objects import NOW, metadata, pod
+from tests.controllers.statefulsets import stateful_set
 
 
 class World:

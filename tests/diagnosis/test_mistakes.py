@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from tests.diagnosis.test_cluster import (
+from tests.diagnosis.manifests import (
     claim,
     ingress,
     mk8s,

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from minik8s.cluster.operations import faults
-from tests.diagnosis.test_cluster import FINALIZER, mounting, obj, pod, pod_spec, says, service, workload
+from tests.diagnosis.manifests import FINALIZER, mounting, obj, pod, pod_spec, says, service, workload
 from tests.e2e.running import LAUNCHER
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]

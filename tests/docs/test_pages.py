@@ -15,7 +15,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import loader
 from tests.docs import reference
 from tests.docs.output import Example
-from tests.test_week import week_modules
+from tests.week import week_modules
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 EACH_PAGE = pytest.mark.parametrize("page", PAGES, ids=[page.name for page in PAGES])

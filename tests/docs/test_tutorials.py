@@ -1,14 +1,10 @@
 """Each tutorial runs as written: its ``sh`` blocks in one shell, each printing what the ``text`` block after it shows."""
 
-import os
-import subprocess
-
 import pytest
 
 from minik8s.checkout import ROOT
-from tests.docs.output import examples
+from tests.docs.tutorials import check_tutorial
 
-SEPARATOR = "-- end of block --"
 #: The one that needs five machines runs in tests/outages.
 ON_ONE_MACHINE = sorted({page.name for page in ROOT.glob("docs/user/tutorials/*.md")} - {"losing-a-machine.md"})
 
@@ -18,22 +14,3 @@ ON_ONE_MACHINE = sorted({page.name for page in ROOT.glob("docs/user/tutorials/*.
 @pytest.mark.parametrize("name", ON_ONE_MACHINE)
 def test_tutorial_commands_succeed_and_print_what_is_shown(name, tmp_path):
     check_tutorial(name, ROOT, tmp_path)
-
-
-def check_tutorial(name, clone, home):
-    """Run a tutorial in the directory ``clone``, compare what it prints, and return that."""
-    blocks = examples((ROOT / "docs/user/tutorials" / name).read_text())
-    script = "".join(f"{block.commands}echo; echo '{SEPARATOR}'\n" for block in blocks)
-    ours = ("KUBECONFIG", "COLUMNS")  # a shell does not export COLUMNS, but pytest's workers inherit it from readline
-    inherited = {key: value for key, value in os.environ.items() if key not in ours and "PYTEST" not in key}
-    options = {"cwd": clone, "env": {**inherited, "MK8S_HOME": str(home)}, "capture_output": True, "text": True}
-    try:
-        done = subprocess.run(["bash", "-ec", script], timeout=600, check=False, **options)
-    finally:
-        subprocess.run(["./mk8s", "down", "--purge"], check=False, **options)
-    assert done.returncode == 0, done.stdout + done.stderr
-    for block, output in zip(blocks, done.stdout.split(SEPARATOR), strict=False):
-        assert not block.missing(output), (
-            f"{block.commands}printed:\n{output}\nstandard error of all blocks:\n{done.stderr}"
-        )
-    return done.stdout

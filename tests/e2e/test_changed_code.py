@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from tests.e2e.running import Running
-from tests.e2e.test_upgrade import next_version  # noqa: F401 - a fixture
+from tests.e2e.versions import next_version  # noqa: F401 - a fixture
 from tests.waiting import eventually
 
 

@@ -13,7 +13,7 @@ from minik8s.componentbase.options import outgoing_address
 from tests.e2e.conftest import start_and_purge
 from tests.e2e.running import ROOT, Running, eventually
 from tests.kubelet.images.archives import docker_files, packed
-from tests.kubelet.images.test_docker_registry import busybox_image
+from tests.kubelet.images.docker_registry import busybox_image
 from tests.ports import free_port
 from tests.waiting import stretched
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests import host
+from tests.e2e.plain_user import SOMEBODY
 from tests.e2e.running import ROOT, Running, plain_user
-from tests.e2e.test_rootless import SOMEBODY
 from tests.podman import podman_service
 from tests.security import sockets
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.operations.test_reconfiguration import key, write_keys
+from tests.cluster.operations.keyfiles import key, write_keys
 from tests.e2e.running import Running
 from tests.etcd_raft.processes import ClusterProcesses, real_etcd
 from tests.ports import free_ports

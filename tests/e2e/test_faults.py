@@ -5,8 +5,8 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.state.home import Home
+from tests.e2e.plain_user import prefix  # noqa: F401
 from tests.e2e.running import Running, eventually
-from tests.e2e.test_rootless import prefix  # noqa: F401
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("unshare")]
 

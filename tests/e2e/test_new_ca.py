@@ -8,9 +8,9 @@ import subprocess
 import pytest
 
 from tests.cluster.machines.lan import Lan
+from tests.e2e.machines import NODE, OnLan, api_and_store, assert_opens_only, join_command, kill, pod_on
+from tests.e2e.returning import archives, await_image, build, change_address, mk8s, refusal
 from tests.e2e.running import APPLY, config_map, eventually
-from tests.e2e.test_machines import NODE, OnLan, api_and_store, assert_opens_only, join_command, kill, pod_on
-from tests.e2e.test_returning import archives, await_image, build, change_address, mk8s, refusal
 from tests.security.wires import run
 
 pytestmark = [

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.e2e.plain_user import as_nobody
 from tests.e2e.running import Running, eventually
-from tests.e2e.test_rootless import as_nobody
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl", "ip", "/usr/lib/cni/bridge")]
 

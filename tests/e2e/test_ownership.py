@@ -17,9 +17,9 @@ import pytest
 
 from minik8s.cluster.operations.lifecycle import down
 from tests.cluster.machines.lan import Lan
+from tests.e2e.machines import OnLan, join_command
 from tests.e2e.notes import CLAIM, POD
 from tests.e2e.running import Running, eventually
-from tests.e2e.test_machines import OnLan, join_command
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.long, pytest.mark.binary("kubectl")]
 

@@ -12,8 +12,8 @@ import pytest
 
 from tests.e2e import servers
 from tests.e2e.notes import CLAIM
+from tests.e2e.plain_user import READABLE_CODE
 from tests.e2e.running import ROOT, Running, eventually
-from tests.e2e.test_rootless import READABLE_CODE
 
 pytestmark = [
     pytest.mark.cluster,

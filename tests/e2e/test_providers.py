@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.componentbase.host import statefile
 from tests import macos
-from tests.docs.test_tutorials import check_tutorial
+from tests.docs.tutorials import check_tutorial
 from tests.e2e import compose_stack
 from tests.waiting import eventually
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.behaviour.test_network_policies import pod, policy
+from tests.behaviour.policies import pod, policy
 from tests.e2e.running import Running, eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl", "ip", "iptables-restore", "nft")]

@@ -8,10 +8,8 @@ import contextlib
 import http.server
 import os
 import re
-import shutil
 import subprocess
 import sys
-import tempfile
 import threading
 import urllib.request
 from collections.abc import Iterator
@@ -22,7 +20,9 @@ import pytest
 
 from minik8s.componentbase.options import outgoing_address
 from tests.e2e.notes import CLAIM, POD, note
-from tests.e2e.running import ROOT, Running, deployment, eventually, node_port_service, plain_user
+from tests.e2e.plain_user import as_nobody
+from tests.e2e.plain_user import prefix as prefix
+from tests.e2e.running import ROOT, Running, deployment, eventually, node_port_service
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 from tests.ports import free_port
 
@@ -32,23 +32,6 @@ NO_NETWORKS = (
     'echo 0 >/proc/sys/user/max_net_namespaces && exec unshare --user --map-user=1000 --map-group=1000 "$@"',
     "sh",
 )
-#: In a new mount namespace, lets every user read the interpreter and the code.
-READABLE_CODE = """
-set -e; home=$1; shift
-for path in "$BASE" "$CODE"; do mkdir -p "$home/view$path"; mount --rbind "$path" "$home/view$path"; done
-for path in "$BASE" "$CODE"; do
-    top=/$(echo "$path" | cut -d/ -f2)
-    [ ! -e "$path" ] || setpriv --reuid=nobody --clear-groups test -x "$path" || mount -t tmpfs -o mode=755 tmpfs "$top"
-    mkdir -p "$path"; mount --rbind "$home/view$path" "$path"
-done
-"""
-#: Runs a command as a real user who has subordinate ids.
-SOMEBODY = f"""{READABLE_CODE}
-echo nobody:2000000000:65536 >"$home/ids"
-for file in /etc/subuid /etc/subgid; do touch $file; mount --bind "$home/ids" $file; done
-export HOME="$home"
-exec setpriv --reuid=nobody --regid=nogroup --clear-groups "$@"
-"""
 #: The store's default port.
 _ROOTS = 2379
 CLIENT: dict[str, Any] = {
@@ -62,12 +45,6 @@ CLIENT: dict[str, Any] = {
 }
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("unshare", "kubectl")]
-
-
-@pytest.fixture
-def prefix() -> Iterator[tuple[str, ...]]:
-    with plain_user() as command:
-        yield command
 
 
 @pytest.fixture
@@ -198,31 +175,6 @@ def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     assert "its data are kept" in output
     assert "resuming" in plain.up().stdout
     eventually(lambda: asked("http://web") in pods, "all is as before")
-
-
-@contextlib.contextmanager
-def as_nobody(name: str) -> Iterator[Running]:
-    """Yield a cluster of the user ``nobody``, for the block to start, and remove it afterwards."""
-    with tempfile.TemporaryDirectory(prefix="mk8s-nobody-", dir="/var/tmp") as home:
-        shutil.chown(home, "nobody")
-        become = (
-            "env",
-            f"BASE={sys.base_prefix}",
-            f"CODE={ROOT}",
-            "unshare",
-            "--mount",
-            "sh",
-            "-c",
-            SOMEBODY,
-            "sh",
-            home,
-        )
-        made = Running(Path(home, "home"), name, become)
-        try:
-            yield made
-        finally:
-            made.mk8s("down", "--name", made.name, "--purge")
-        assert not made.home.path.exists()
 
 
 @pytest.fixture(scope="module")

@@ -1,7 +1,6 @@
 """Upgrading a busy cluster to another version of minik8s, and rolling back."""
 
 import asyncio
-import shutil
 import subprocess
 import sys
 from dataclasses import dataclass, field
@@ -9,26 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from minik8s import TOP_LEVEL
 from minik8s.apimachinery.release import BUILD
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.e2e.running import ROOT, Running, eventually
+from tests.e2e.versions import next_version as next_version
 
 pytestmark = [pytest.mark.cluster, pytest.mark.binary("kubectl")]
 
 NEXT = f"{BUILD}.next"
 _LONGEST = 120
-
-
-@pytest.fixture
-def next_version(tmp_path: Path) -> Path:
-    """Return a directory with a copy of minik8s that reports another version."""
-    for name in ("minik8s", *TOP_LEVEL):
-        # Other processes write bytecode meanwhile, to temporary files that they rename.
-        shutil.copytree(ROOT / name, tmp_path / "next" / name, ignore=shutil.ignore_patterns("*.pyc.*"))
-    release = tmp_path / "next" / "minik8s" / "apimachinery" / "release.py"
-    release.write_text(f'{release.read_text()}BUILD += ".next"\n')
-    return tmp_path / "next"
 
 
 @dataclass

@@ -11,8 +11,8 @@ import pytest
 
 from minik8s.cluster.machines import wireguard
 from tests.cluster.machines.lan import Lan
+from tests.e2e.machines import OnLan, join_command, pod_on
 from tests.e2e.running import eventually, node_port_service
-from tests.e2e.test_machines import OnLan, join_command, pod_on
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl", "nsenter", "wg", "wireguard-go")]
 

@@ -9,8 +9,8 @@ from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.proto.kv_pb2 import KeyValue
 from minik8s.etcd_raft.server.apply import State
 from tests.etcd_raft import etcdctl
+from tests.etcd_raft.authority import Authority
 from tests.etcd_raft.processes import ClusterProcesses, answers, real_etcd
-from tests.etcd_raft.test_tls import Authority
 from tests.waiting import eventually_async
 
 # Whose certificate, and the command.

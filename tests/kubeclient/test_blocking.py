@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.kubeclient.blocking import BlockingClient
 from minik8s.kubeclient.wire import ConnectError, ConnectionBroken, ReadTimeout, Response
-from tests.kubeclient.test_http import OK, Script, Server, saying
+from tests.kubeclient.scripted import OK, Script, Server, saying
 
 
 def finished(coroutine: Coroutine[Any, Any, Any]) -> Any:

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -11,33 +11,9 @@ import pytest
 from minik8s.componentbase.world import World, enter
 from minik8s.kubeclient.http import _FRESH_SECONDS, _MAX_CONNECTING_STREAMS, HttpClient
 from minik8s.kubeclient.wire import ConnectError, ConnectionBroken, ReadTimeout, Response, TransportError
+from tests.kubeclient.scripted import OK, Script, Server, saying
 from tests.steady import steady
 from tests.waiting import eventually_async, stretched
-
-Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
-
-
-class Server:
-    """A raw server that runs ``script`` for each request, and records connections and requests."""
-
-    def __init__(self, script: Script) -> None:
-        self._script = script
-        self.connections = 0
-        self.requests: list[tuple[str, bytes]] = []
-
-    async def __call__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.connections += 1
-        try:
-            with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
-                while True:
-                    head = (await reader.readuntil(b"\r\n\r\n")).decode()
-                    length = next(
-                        (int(h[15:]) for h in head.lower().split("\r\n") if h.startswith("content-length:")), 0
-                    )
-                    self.requests.append((head, await reader.readexactly(length)))
-                    await self._script(reader, writer)
-        finally:
-            writer.close()
 
 
 @contextlib.asynccontextmanager
@@ -51,19 +27,6 @@ async def serving(script: Script) -> AsyncIterator[tuple[HttpClient, Server]]:
     finally:
         await client.close()
         listener.close()
-
-
-def saying(*parts: bytes) -> Script:
-    async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        for part in parts:
-            writer.write(part)
-            await writer.drain()
-            await asyncio.sleep(0)
-
-    return script
-
-
-OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nX-Thing: a\r\n\r\nok"
 
 
 async def get(client: HttpClient, path: str = "/", timeout: float = 5.0) -> Response:

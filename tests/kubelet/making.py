@@ -88,3 +88,6 @@ def observed(of: Object, *parts: PodSandboxStatus | ContainerStatus) -> Observed
     sandboxes.sort(key=lambda s: s.created_at, reverse=True)
     containers.sort(key=lambda c: c.created_at, reverse=True)
     return ObservedPod(of["metadata"]["uid"], sandboxes, containers)
+
+
+NEEDED = ["--kubeconfig=/k", "--hostname-override=Node-1", "--node-ip=10.0.0.1"]

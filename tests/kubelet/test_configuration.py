@@ -5,7 +5,7 @@ import pytest
 
 from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.options import read
-from tests.kubelet.test_options import NEEDED
+from tests.kubelet.making import NEEDED
 
 HEAD = "kind: KubeletConfiguration\napiVersion: kubelet.config.k8s.io/v1beta1\n"
 

@@ -4,8 +4,7 @@ import pytest
 
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.options import read
-
-NEEDED = ["--kubeconfig=/k", "--hostname-override=Node-1", "--node-ip=10.0.0.1"]
+from tests.kubelet.making import NEEDED
 
 
 def test_upstreams_flags_are_understood() -> None:

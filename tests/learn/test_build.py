@@ -3,33 +3,19 @@
 import ast
 import re
 import runpy
-import textwrap
 
 import pytest
 
 from minik8s.learn import CourseError, Verdict, build
 from minik8s.learn.buildspec import Build
 from minik8s.learn.course import Course
-from minik8s.learn.exercise import BUILT_IN, find
 from tests.learn.build_answers import ANSWERS, MISTAKES
-
-NAMES = [exercise.name for exercise in find(BUILT_IN) if exercise.build]
+from tests.learn.skeletons import NAMES, filled_in
 
 
 @pytest.fixture
 def course(tmp_path):
     return Course(tmp_path / "my course")
-
-
-def filled_in(course: Course, name: str, *bodies: str) -> str:
-    """Return the exercise's file with these bodies in place of its stubs."""
-    spec = course.exercise(name).build
-    text = spec.emptied()
-    for function, body in zip(spec.functions, bodies, strict=True):
-        definition = text.index(f"def {function.rpartition('.')[2]}(")
-        stub = re.compile(r"( +)raise NotImplementedError.*").search(text, definition)
-        text = text[: stub.start()] + textwrap.indent(textwrap.dedent(body).strip(), stub[1]) + text[stub.end() :]
-    return text
 
 
 def last_verdict(course: Course, name: str, text: str | None = None) -> Verdict:

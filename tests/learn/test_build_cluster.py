@@ -10,7 +10,7 @@ import pytest
 from minik8s.learn import build
 from minik8s.learn.course import Course
 from tests.learn.build_answers import ANSWERS
-from tests.learn.test_build import NAMES, filled_in
+from tests.learn.skeletons import NAMES, filled_in
 from tests.waiting import eventually, stretched
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl")]

@@ -6,7 +6,7 @@ from minik8s.operatorcheck._audit import Observation, lasting_findings, never_he
 from minik8s.operatorcheck._checkpoint import Ref
 from minik8s.operatorcheck._injector import Trace
 from minik8s.operatorcheck._points import Occurrence
-from tests.operatorcheck.test_baseline import obj, state
+from tests.operatorcheck.states import obj, state
 
 WIDGET = Ref("x.io", "Widget", "ns", "a")
 LOGIN = obj("Secret", "login")

@@ -1,28 +1,12 @@
 """The comparison ignores what varies between undisturbed runs, and nothing else."""
 
-import uuid
 from base64 import b64encode
-from collections import Counter
 
 import pytest
 
 from minik8s.operatorcheck._baseline import Baseline
-from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
 from minik8s.operatorcheck._harm import is_harmless
-
-
-def obj(kind, name, metadata=(), **content):
-    metadata = {"name": name, "namespace": "ns", "uid": str(uuid.uuid4()), **dict(metadata)}
-    return {"apiVersion": "v1", "kind": kind, "metadata": metadata, **content}
-
-
-def state(*objects, before=(), deleted=(), written=()):
-    def by_ref(found):
-        return {Ref.from_object(each): Version(each) for each in found}
-
-    now = by_ref(objects)
-    counts = Counter(map(Ref.from_object, deleted))
-    return Checkpoint(now, by_ref(before), by_ref(deleted) | now, counts, frozenset(map(Ref.from_object, written)))
+from tests.operatorcheck.states import obj, state
 
 
 def differences(undisturbed, found, **how):

@@ -16,12 +16,11 @@ import pytest
 
 from minik8s.checkout import ROOT
 from minik8s.cluster.processes.control import environment
+from tests.operatorcheck.inputs import HERE, OPERATOR, widget
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.cluster
 
-HERE = Path(__file__).parent
-OPERATOR = [sys.executable, "-P", str(HERE / "widgets.py")]
 UNFINISHED = [sys.executable, "-P", str(HERE / "unfinished.py")]
 POINTS = {
     "not-crash-safe": "crash:1:create:ConfigMap:a:1",
@@ -38,10 +37,6 @@ DELETE = {"delete": "wg/a"}
 CREATE = {"apply": "sample.yaml"}
 #: With this flag, a check makes all its runs on one cluster.
 ONE_CLUSTER = "--host-network"
-
-
-def widget(**spec):
-    return {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a"}, "spec": spec}
 
 
 def deployment_with_webhook():

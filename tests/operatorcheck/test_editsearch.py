@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.operatorcheck._editsearch import EditSearch
 from minik8s.operatorcheck._steps import Change, Step, Target
-from tests.operatorcheck.test_transitions import IMAGE, A, from_a, judged, workload
+from tests.operatorcheck.states import IMAGE, A, from_a, judged, workload
 
 
 @pytest.mark.parametrize(

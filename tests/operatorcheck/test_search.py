@@ -14,7 +14,7 @@ from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._steps import default_steps
 from minik8s.operatorcheck._testbed import Plan, Pool
 from minik8s.operatorcheck._trial import Expectation, Outcome
-from tests.operatorcheck.test_baseline import obj, state
+from tests.operatorcheck.states import obj, state
 
 CREATE = Action("create", "Service", "a")
 MISSING = Difference("missing", Ref("", "Service", "ns", "a"), "", "Service ns/a is missing")

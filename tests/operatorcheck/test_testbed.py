@@ -12,7 +12,7 @@ from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._steps import Target, default_steps
 from minik8s.operatorcheck._testbed import Plan, Pool
 from minik8s.operatorcheck._trial import Expectation, NotResumable, Trial
-from tests.operatorcheck.test_command import HERE, OPERATOR, widget
+from tests.operatorcheck.inputs import HERE, OPERATOR, widget
 from tests.waiting import eventually_async
 
 pytestmark = [pytest.mark.cluster, pytest.mark.asyncio(loop_scope="module")]

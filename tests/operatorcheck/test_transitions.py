@@ -2,30 +2,9 @@
 
 import pytest
 
-from minik8s.operatorcheck._baseline import Baseline
-from minik8s.operatorcheck._checkpoint import Ref
 from minik8s.operatorcheck._edits import Edit
 from minik8s.operatorcheck._transitions import findings, has_effect, is_caught_up, is_comparable, lag
-from tests.operatorcheck.test_baseline import obj, state
-
-SAMPLE = Ref("", "Widget", "ns", "a")
-IMAGE = Edit("image", ("spec", "image"), "a", "b")
-
-
-def workload(image="a", **more):
-    return obj("StatefulSet", "a", spec={"image": image, **more})
-
-
-A = [workload(), obj("Service", "a"), obj("PersistentVolumeClaim", "data"), obj("ConfigMap", "config-aaa")]
-
-
-def from_a(*objects, value="b"):
-    baseline = Baseline([[state(obj("Widget", "a", spec={"image": "a"}), *A)]])
-    return baseline.differences(0, state(obj("Widget", "a", spec={"image": value}), *objects))
-
-
-def judged(created, changed, *, is_undo=False):
-    return lag(SAMPLE, IMAGE, from_a(*created), from_a(*changed, value="ba"[is_undo]), [SAMPLE], is_undo=is_undo)
+from tests.operatorcheck.states import IMAGE, SAMPLE, A, from_a, judged, obj, workload
 
 
 def test_a_field_that_only_a_creation_reads_is_a_finding_in_either_direction():

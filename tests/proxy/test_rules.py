@@ -4,18 +4,15 @@
 """
 
 import os
-from pathlib import Path
 
 import pytest
 import yaml
 
 from minik8s.proxy import chains
-from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.rules import Settings, port_rules, restore_input
 from minik8s.proxy.service import ServicePort
 from tests.proxy.objects import all_rules, scenario
-
-DATA = Path(__file__).parent / "testdata"
+from tests.proxy.samples import DATA, WEB, endpoint
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in DATA.glob("*.yaml")))
@@ -39,14 +36,6 @@ def test_names_of_chains_fit_into_what_iptables_allows() -> None:
     long = "n" * 63 + "/" + "s" * 63 + ":" + "p" * 63
     for name in (chains.local_policy(long, "sctp"), chains.endpoint(long, "sctp", "255.255.255.255:65535")):
         assert len(name) <= 28
-
-
-WEB = ServicePort("default/web", "", "tcp", "10.96.0.10", 80)
-
-
-def endpoint(last: int, **changes: bool) -> Endpoint:
-    given = {"local": False, "ready": True, "serving": True, "terminating": False, **changes}
-    return Endpoint(f"10.244.0.{last}", 8080, **given)
 
 
 def test_endpoints_get_equal_probability() -> None:

@@ -6,7 +6,7 @@ import re
 from minik8s.apimachinery import meta
 from minik8s.controllers import history
 from minik8s.controllers.statefulset import identity
-from tests.controllers.test_statefulset import stateful_set
+from tests.controllers.statefulsets import stateful_set
 from tests.e2e.running import ROOT
 
 PAGE = (ROOT / "docs/reference/advisories.md").read_text()

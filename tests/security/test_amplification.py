@@ -25,7 +25,7 @@ from minik8s.controllers.statefulset.plan import reconcile
 from minik8s.kubelet.container.environment import environment
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.volumes.payload import VolumeError, projected
-from tests.apiserver.protobuf.test_decode import body, field
+from tests.apiserver.protobuf.wire import body, field
 from tests.apiserver.registry.made import create, pod, workload
 from tests.controllers.objects import NOW, metadata, template
 

@@ -19,8 +19,8 @@ from minik8s.kubelet.spdy.connection import SpdyConnection
 from minik8s.testing import Cluster
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as runtime
-from tests.kubelet.cri.test_docker import busybox
-from tests.kubelet.cri.test_docker import node as engine
+from tests.kubelet.cri.docker_node import busybox
+from tests.kubelet.cri.docker_node import node as engine
 from tests.waiting import eventually_async, stretched
 
 __all__ = ["busybox", "engine", "own_network", "runtime"]

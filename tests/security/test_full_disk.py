@@ -19,8 +19,8 @@ from minik8s.kubelet.criapi import ContainerState, PortMapping, RuntimeServiceEr
 from tests.e2e.conftest import start_and_purge
 from tests.e2e.running import Running
 from tests.kubelet.cri.conftest import Node, own_network
-from tests.kubelet.cri.test_docker import busybox
-from tests.kubelet.cri.test_docker import node as engine
+from tests.kubelet.cri.docker_node import busybox
+from tests.kubelet.cri.docker_node import node as engine
 from tests.waiting import eventually
 
 __all__ = ["busybox", "engine", "own_network"]

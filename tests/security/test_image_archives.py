@@ -9,10 +9,9 @@ from typing import Any
 import pytest
 
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from tests.kubelet.images.archives import REF, docker_files, layout, packed
+from tests.kubelet.images.archives import REF, docker_files, layout, load, packed
 from tests.kubelet.images.registry_server import BuiltImage, build, digest_of, tar_of
-from tests.kubelet.images.test_archive import load
-from tests.security.test_images import small_disk
+from tests.security.disk import small_disk
 
 __all__ = ["small_disk"]
 

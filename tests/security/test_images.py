@@ -4,9 +4,8 @@ import asyncio
 import base64
 import json
 import os
-import subprocess
 import tarfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +21,7 @@ from minik8s.testing import Cluster
 from tests.kubelet import making
 from tests.kubelet.cri import conftest as cri
 from tests.kubelet.images.registry_server import BuiltImage, FakeRegistry, build, digest_of, tar_of
+from tests.security.disk import small_disk as small_disk
 
 pytestmark = pytest.mark.root
 
@@ -54,16 +54,6 @@ async def pull(store: ImageStore, image: BuiltImage, auth: dict[str, str] | None
     async with FakeRegistry() as registry:
         registry.add("app", "latest", image)
         return await store.pull(f"localhost:{registry.port}/app", auth)
-
-
-@pytest.fixture
-def small_disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system of 16 MiB, so that an attack on the disk fills no other."""
-    place = tmp_path / "disk"
-    place.mkdir()
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "tmpfs", str(place)], check=True)
-    yield place
-    subprocess.run(["umount", str(place)], check=True)
 
 
 def free(place: Path) -> int:

@@ -1,12 +1,12 @@
 """Tests for a default pod's privileges, and for the rejection of unsupported security settings."""
 
 import os
-from typing import Any
 
 import pytest
 
 from minik8s.testing import Cluster
 from tests.security.conftest import on_each_runtime
+from tests.security.pods import pod
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
@@ -22,13 +22,6 @@ unshare -U true 2>/dev/null && echo had a user namespace
 mknod /dev/mine c MAJOR MINOR && (true < /dev/mine) 2>/dev/null && echo opened a device of the host
 echo end
 """
-
-
-def pod(image: str, name: str, script: str = "true", **fields: Any) -> dict[str, Any]:
-    container = {"name": "c", "image": image, "imagePullPolicy": "IfNotPresent", "command": ["/bin/sh", "-c", script]}
-    container |= fields.pop("container", {})
-    spec = {"restartPolicy": "Never", "terminationGracePeriodSeconds": 0, "containers": [container], **fields}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
 
 @on_each_runtime

@@ -11,7 +11,7 @@ from minik8s.etcd_raft.client import EtcdClient
 from tests import otlp
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import Api, http_client
-from tests.apiserver.encryption.test_configuration import key
+from tests.apiserver.encryption.keys import key
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.security.markers import MARKER, NUMBER, encoded, leaks
 from tests.waiting import eventually_async

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.security.markers import MARKER, NUMBER, encoded, leaks
-from tests.testing.test_plugin import PYTEST, run
+from tests.testing.subpytest import PYTEST, run
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]
 

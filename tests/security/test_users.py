@@ -13,7 +13,7 @@ from minik8s.testing import Cluster
 from tests.host import commands
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as node
-from tests.security.test_pod_rights import pod
+from tests.security.pods import pod
 
 __all__ = ["node", "own_network"]
 

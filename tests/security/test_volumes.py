@@ -16,14 +16,14 @@ from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
 from tests.kubelet.cri import conftest as cri
-from tests.kubelet.cri import test_docker
-from tests.kubelet.cri.test_docker import DockerNode
-from tests.kubelet.volumes.test_manager import Harness, mounting_pod
+from tests.kubelet.cri import docker_node as docker_fixtures
+from tests.kubelet.cri.docker_node import DockerNode
+from tests.kubelet.volumes.harness import Harness, mounting_pod
 
 pytestmark = pytest.mark.root
 
 own_network, node = cri.own_network, cri.native
-busybox, docker_node = test_docker.busybox, test_docker.node
+busybox, docker_node = docker_fixtures.busybox, docker_fixtures.node
 
 
 @pytest.fixture

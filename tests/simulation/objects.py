@@ -1,5 +1,7 @@
 """Objects for the simulation's tests."""
 
+from pathlib import Path
+
 from minik8s.apimachinery import hollow
 
 
@@ -25,3 +27,6 @@ def cronjob(name, schedule, zone):
 
 def configmap(name, **data):
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
+
+
+EXAMPLE = Path(__file__).parents[2] / "examples/10-simulation.yaml"

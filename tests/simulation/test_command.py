@@ -9,7 +9,7 @@ import pytest
 from minik8s.scenario import loader
 from minik8s.simulation import __main__ as program
 from minik8s.simulation.scenarios import Settings, simulate
-from tests.simulation.test_races import EXAMPLE
+from tests.simulation.objects import EXAMPLE
 
 SMALL = "kind: Scenario\nname: small\nsteps:\n  - create: {name: web}\n"
 

@@ -1,14 +1,12 @@
 """The simulation finds races that were planted in our controllers, and finds nothing in the real ones."""
 
-from pathlib import Path
-
 import pytest
 
 from minik8s.scenario import loader
 from minik8s.simulation.scenarios import Settings, simulate
+from tests.simulation.objects import EXAMPLE
 from tests.simulation.races import RACES
 
-EXAMPLE = Path(__file__).parents[2] / "examples/10-simulation.yaml"
 SEEDS = 60
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cluster.state import environment
 from tests.production import recording_server
-from tests.testing.test_plugin import PYTEST, run
+from tests.testing.subpytest import PYTEST, run
 
 #: ``note`` logs the context that a client would use at this moment, and anything else that names the developer's.
 CONFTEST = """

@@ -1,8 +1,6 @@
 """Tests of the plugin in an external project: failure reports, ``--mk8s-context``, and the example operator."""
 
-import os
 import shutil
-import subprocess
 import sys
 from importlib import import_module
 from pathlib import Path
@@ -11,22 +9,10 @@ import pytest
 
 from minik8s.testing import Cluster
 from tests.conftest import REPOSITORY
+from tests.testing.subpytest import PYTEST, run
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
-#: Plugins of this project's environment that others do not have: the second cannot be imported late on CPython 3.11 (gh-106905).
-PYTEST = [
-    sys.executable,
-    "-m",
-    "pytest",
-    "-q",
-    "-p",
-    "no:schemathesis",
-    "-p",
-    "no:hypothesispytest",
-    "-p",
-    "no:cacheprovider",
-]
 
 FAILING = """
 import os
@@ -64,15 +50,6 @@ def pytest_addoption(parser):
 def cluster(request):
     return request.config.getoption("--cluster")
 """
-
-
-def run(command: list[str], project: Path, **variables: str) -> "subprocess.CompletedProcess[str]":
-    environment = {
-        k: v for k, v in os.environ.items() if not k.startswith(("PYTEST", "PYTHONPATH", "KUBECONFIG", "MK8S_ORIGINAL"))
-    }
-    return subprocess.run(
-        command, cwd=project, env={**environment, **variables}, capture_output=True, text=True, timeout=300, check=False
-    )
 
 
 def test_a_failure_shows_events_and_logs_on_any_cluster(cluster: Cluster, tmp_path: Path) -> None:

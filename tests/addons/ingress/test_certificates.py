@@ -7,7 +7,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from minik8s.addons.ingress.certificates import BadSecret, context_of
 from minik8s.apimachinery.meta import Object
-from tests.addons.ingress.test_controller import certificate
+from tests.addons.ingress.objects import certificate
 
 
 def secret(crt: bytes, key: bytes) -> Object:

@@ -2,7 +2,6 @@
 
 import asyncio
 import base64
-import datetime
 import ssl
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
@@ -10,8 +9,6 @@ from typing import Any
 import pytest
 import pytest_asyncio
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import NameOID
 
 from minik8s.addons.ingress._annotations.unsupported import NGINX
@@ -28,30 +25,13 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.kubeclient import Client, Config
 from tests.addons.ingress.annotations.site import APR1, basic, secret
-from tests.addons.ingress.objects import path
+from tests.addons.ingress.objects import certificate, definition, path
 from tests.apiserver.harness import ApiServer
 from tests.cloud.serving import NOT_YET, api_server, client_of, events_of, running
 from tests.ports import free_port
 from tests.waiting import eventually_async
 
 POINT = {"ip": "192.0.2.10"}
-
-
-def certificate(
-    name: str, password: bytes = b"", key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey | None = None
-) -> tuple[bytes, bytes]:
-    """Return a self-signed certificate and its key as PEM."""
-    key = key or ec.generate_private_key(ec.SECP256R1())
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-    now = datetime.datetime.now(datetime.UTC)
-    made = (
-        x509.CertificateBuilder().subject_name(subject).issuer_name(subject).public_key(key.public_key())
-        .serial_number(1).not_valid_before(now - datetime.timedelta(days=2)).not_valid_after(now + datetime.timedelta(days=2))
-        .sign(key, hashes.SHA256())
-    )  # fmt: skip
-    locked = serialization.BestAvailableEncryption(password) if password else serialization.NoEncryption()
-    pem = serialization.Encoding.PEM
-    return made.public_bytes(pem), key.private_bytes(pem, serialization.PrivateFormat.PKCS8, locked)
 
 
 @pytest.fixture(scope="module")
@@ -278,22 +258,6 @@ async def test_sni_selects_each_hosts_own_certificate(controller: IngressControl
         await eventually_async(right, "every host has its certificate", ignoring=NOT_YET)
     finally:
         listener.close()
-
-
-def definition(kind: str, version: str = "v1", scope: str = "Namespaced") -> Object:
-    """Build a Gateway API CRD without its validation rules."""
-    singular = kind.lower()
-    plural = singular + ("es" if singular.endswith("s") else "s")
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    served = {"name": version, "served": True, "storage": True, "schema": schema, "subresources": {"status": {}}}
-    names = {"kind": kind, "plural": plural, "singular": singular}
-    approved = {"api-approved.kubernetes.io": "https://github.com/kubernetes-sigs/gateway-api"}
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{plural}.{GROUP}", "annotations": approved},
-        "spec": {"group": GROUP, "scope": scope, "names": names, "versions": [served]},
-    }
 
 
 async def test_a_gateway_has_an_address_and_serves_its_routes(

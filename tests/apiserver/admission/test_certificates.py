@@ -11,17 +11,9 @@ from minik8s.apiserver.admission.certificates import (
 )
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.authentication.user import User
-from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
+from tests.apiserver.admission.fakes import FakeAuthorizer
 from tests.controllers.certificates import made
-
-
-class FakeAuthorizer:
-    def __init__(self, *held: tuple[str, str]) -> None:
-        self.held = held
-
-    async def permits(self, user: User, action: Action) -> bool:
-        return (action.verb, action.name) in self.held
 
 
 async def refusal(plugin: Plugin, plural: str, new: dict[str, Any], subresource: str = "") -> str:

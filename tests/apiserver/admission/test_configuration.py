@@ -4,7 +4,7 @@ import asyncio
 
 from minik8s.apiserver.admission._configuration import Configuration
 from tests.apiserver.cacher.filled import Pods
-from tests.apiserver.test_timeslice import count_time
+from tests.apiserver.slices import count_time
 
 
 def configuration_of(cache):

@@ -7,7 +7,7 @@ from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.admission._ownerreferences import OwnerReferencesPermissionEnforcement
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.authentication.user import User
-from tests.apiserver.admission.test_certificates import FakeAuthorizer
+from tests.apiserver.admission.fakes import FakeAuthorizer
 
 OWNER = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1"}
 BLOCKING = {**OWNER, "blockOwnerDeletion": True}

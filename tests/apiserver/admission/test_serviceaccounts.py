@@ -2,34 +2,15 @@
 
 # ruff: noqa: E501
 
-from types import SimpleNamespace
-
 import pytest
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.resources import by_kind
-from minik8s.apiserver.admission.chain import Attributes
-from minik8s.apiserver.admission.serviceaccounts import MOUNT_PATH, ServiceAccounts
-from minik8s.apiserver.authentication.user import User
+from minik8s.apiserver.admission.serviceaccounts import MOUNT_PATH
+from tests.apiserver.admission.fakes import admission
 
-ACCOUNT = {
-    "metadata": {"name": "strict", "annotations": {"kubernetes.io/enforce-mountable-secrets": "true"}},
-    "secrets": [{"name": "mine"}],
-    "imagePullSecrets": [{"name": "registry"}],
-}
 REFUSED = 'pods "p" is forbidden: '
 UNKNOWN = "is not allowed because service account strict does not reference that"
-
-
-def admission(spec: Object, annotations: Object | None = None) -> tuple[ServiceAccounts, Attributes]:
-    cache = SimpleNamespace(get=lambda key: ACCOUNT if key == "default/strict" else None)
-    endpoint = SimpleNamespace(cache=cache, decode_entry=lambda entry: entry)
-    resource = by_kind("v1", "Pod")
-    assert resource is not None
-    pod = {"metadata": {"name": "p", "annotations": annotations or {}}, "spec": spec}
-    attributes = Attributes("CREATE", resource, pod, None, User("u"), namespace="default", name="p")
-    return ServiceAccounts(SimpleNamespace(endpoint=lambda group, plural: endpoint)), attributes
 
 
 async def test_a_pod_gets_the_token_and_the_pull_secrets_of_its_account() -> None:

@@ -322,8 +322,8 @@ async def test_apiservice_that_loses_its_service_becomes_available(api: Api) -> 
 
 
 async def test_a_custom_group_has_an_apiservice_while_its_crd_exists(api: Api) -> None:
+    from tests.apiserver.extensions.definitions import DEFINITIONS, establish
     from tests.apiserver.extensions.made import definition
-    from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 
     crd = definition("things", "Thing", scope="Cluster")
     await establish(api, crd)

@@ -8,7 +8,7 @@ from minik8s.apiserver.authorization import Authorizer
 from minik8s.apiserver.authorization.rbac import GROUP
 from minik8s.apiserver.cacher import ResourceCache
 from minik8s.apiserver.request import Request
-from tests.apiserver.authorization.test_rbac import binding, role
+from tests.apiserver.authorization.roles import binding, role
 
 
 class Caches:

@@ -6,7 +6,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.authentication.user import ANONYMOUS, User
 from minik8s.apiserver.authorization import Action
 from tests.apiserver.authorization.cached import cached_authorizer, request
-from tests.apiserver.authorization.test_rbac import JANE, READ_PODS, binding, get, role
+from tests.apiserver.authorization.roles import JANE, READ_PODS, binding, get, role
 
 ADMIN = User("admin", ("system:masters",))
 NOBODY = User(ANONYMOUS, ("system:unauthenticated",))

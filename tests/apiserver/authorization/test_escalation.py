@@ -8,7 +8,7 @@ from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.escalation import Escalation
 from tests.apiserver.authorization.cached import cached_authorizer
-from tests.apiserver.authorization.test_rbac import GROUP, JANE, READ_PODS, binding, role
+from tests.apiserver.authorization.roles import GROUP, JANE, READ_PODS, binding, role
 
 READ_SECRETS = {**READ_PODS, "resources": ["secrets"]}
 ALL_RESOURCES = {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.node import references
-from tests.apiserver.authorization.test_node import KUBELET, OBJECTS, authorizer
+from tests.apiserver.authorization.nodegraph import KUBELET, OBJECTS, authorizer
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "proxy")
 SUBRESOURCES = ("", "/status", "/token", "/eviction", "/exec")

@@ -1,30 +1,11 @@
 """RBAC decisions, and their invalidation when roles and bindings change."""
 
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rbac import Rbac
+from tests.apiserver.authorization.roles import GROUP, JANE, READ_PODS, binding, get, role
 
-GROUP = "rbac.authorization.k8s.io"
-
-
-def role(name: str, *rules: Object, namespace: str = "") -> Object:
-    return {"metadata": {"name": name, "namespace": namespace}, "rules": list(rules)}
-
-
-def binding(name: str, to: str, *subjects: Object, namespace: str = "") -> Object:
-    kind, _, target = to.partition("/")
-    reference = {"apiGroup": GROUP, "kind": kind, "name": target}
-    return {"metadata": {"name": name, "namespace": namespace}, "roleRef": reference, "subjects": list(subjects)}
-
-
-READ_PODS = {"verbs": ["get", "list"], "apiGroups": [""], "resources": ["pods"]}
-JANE = User("jane", ("dev", "system:authenticated"))
 ROBOT = User("system:serviceaccount:a:robot", ("system:serviceaccounts",))
-
-
-def get(namespace: str = "", verb: str = "get", name: str = "") -> Action:
-    return Action(verb, resource="pods", namespace=namespace, name=name)
 
 
 def test_a_role_binding_applies_only_in_its_namespace() -> None:

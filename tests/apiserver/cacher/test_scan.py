@@ -10,7 +10,7 @@ from minik8s.apiserver.cacher import scan as scanning
 from minik8s.apiserver.cacher.index import LABELS, NODE_NAME
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
 from tests.apiserver.cacher.filled import Pods, on_node, with_app
-from tests.apiserver.test_timeslice import CHECKPOINTS_A_SLICE, count_time
+from tests.apiserver.slices import CHECKPOINTS_A_SLICE, count_time
 
 QUERIES = {
     "all": Query("", None),

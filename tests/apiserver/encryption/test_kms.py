@@ -19,9 +19,8 @@ from minik8s.apiserver.encryption.kms import KMSPlugin
 from minik8s.apiserver.encryption.providers import KeyUnavailable
 from minik8s.componentbase import world
 from tests.apiserver.conftest import Api, http_client
+from tests.apiserver.encryption.keys import SECRETS, configured, key, stored
 from tests.apiserver.encryption.plugin import Kms
-from tests.apiserver.encryption.test_configuration import configured, key
-from tests.apiserver.encryption.test_server import SECRETS, stored
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.waiting import eventually_async
 

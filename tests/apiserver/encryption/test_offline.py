@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.apiserver.encryption._offline import _transform
-from tests.apiserver.encryption.test_configuration import AT, OTHER, configured, key
+from tests.apiserver.encryption.keys import AT, OTHER, configured, key
 
 
 @pytest.mark.parametrize("provider", ["aescbc", "aesgcm", "secretbox"])

@@ -9,20 +9,9 @@ import pytest
 import yaml
 
 from minik8s.cluster.operations.health import lockouts
-from minik8s.etcd_raft.client import EtcdClient
 from tests.apiserver.conftest import Api, http_client
-from tests.apiserver.encryption.test_configuration import OTHER, key
+from tests.apiserver.encryption.keys import OTHER, SECRETS, key, stored
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
-
-SECRETS = "/api/v1/namespaces/default/secrets"
-
-
-async def stored(store: Store, name: str) -> bytes:
-    client = EtcdClient([store.url])
-    try:
-        return (await client.get(f"/registry/secrets/default/{name}".encode())).kvs[0].value
-    finally:
-        await client.close()
 
 
 async def lockouts_of(client) -> list[lockouts.Lockout]:

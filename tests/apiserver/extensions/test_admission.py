@@ -1,11 +1,11 @@
 """Admission webhooks receive custom resources in the version that their rules name."""
 
 from minik8s.apimachinery.meta import Object
-from tests.apiserver.admission.test_webhooks import Configure, configure, hooks  # noqa: F401
 from tests.apiserver.admission.webhook_server import WebhookServer, patch
+from tests.apiserver.admission.webhooks import Configure, configure, hooks  # noqa: F401
 from tests.apiserver.conftest import Api
+from tests.apiserver.extensions.definitions import DEFINITIONS, establish
 from tests.apiserver.extensions.made import definition, instance, version
-from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 
 
 async def test_a_mutating_webhook_applies_to_custom_resources(

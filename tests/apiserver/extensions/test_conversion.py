@@ -11,16 +11,10 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.conversion.review import ConversionFailed, build_review, parse_response
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import Api
+from tests.apiserver.extensions.definitions import DEFINITIONS, NUMBER, TEXT, establish, schema
 from tests.apiserver.extensions.made import definition, version
-from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 from tests.apiserver.harness import Pki
-from tests.apiserver.test_watches import watching
-
-TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
-
-
-def schema(**fields: Object) -> Object:
-    return {"type": "object", "properties": {"spec": {"type": "object", "properties": fields}}}
+from tests.apiserver.watching import watching
 
 
 def convert(request: Object) -> Object:

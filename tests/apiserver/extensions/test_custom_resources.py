@@ -5,7 +5,6 @@ import itertools
 import json
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any
 
 import pytest
 
@@ -13,46 +12,18 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.etcd_raft.client import EtcdClient
 from tests.apiserver.conftest import Api
+from tests.apiserver.extensions.definitions import DEFINITIONS, establish, until, until_gone
 from tests.apiserver.extensions.made import SCHEMA, SPEC, definition, instance, version
 from tests.apiserver.harness import ApiServer
-from tests.apiserver.test_watches import TABLE, watching
+from tests.apiserver.watching import TABLE, watching
 from tests.waiting import eventually_async
 
-DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 Define = Callable[[Object], Awaitable[str]]
-
-
-async def until(api: Api, path: str, what: str, true: Callable[[Object], Any]) -> Object:
-    """Watch an object and return it once the predicate is true for it."""
-    name = path.rpartition("/")[2]
-    async with watching(api, path.rpartition("/")[0], fieldSelector=f"metadata.name={name}") as events:
-        async with asyncio.timeout(20):
-            while True:
-                event = await events.next(20)
-                if event["type"] != "DELETED" and true(event["object"]):
-                    return event["object"]
-    raise AssertionError(what)
 
 
 async def gone(api: Api, path: str) -> None:
     response = await api.http.get(path)
     assert (response.status_code, response.text) == (404, "404 page not found\n")
-
-
-async def until_gone(api: Api, path: str) -> None:
-
-    async def not_found():
-        return (await api.http.get(path)).status_code == 404
-
-    await eventually_async(not_found, "the object is gone", 20)
-
-
-async def establish(api: Api, crd: Object) -> str:
-    """Create a CRD, wait until it is established, and return the API path of its first version."""
-    await api.create(DEFINITIONS, crd, fieldValidation="Strict")
-    name, spec = crd["metadata"]["name"], crd["spec"]
-    await until(api, f"{DEFINITIONS}/{name}", "established", lambda o: meta.condition_is_true(o, "Established"))
-    return f"/apis/{spec['group']}/{spec['versions'][0]['name']}"
 
 
 @pytest.fixture

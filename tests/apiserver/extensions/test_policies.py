@@ -3,10 +3,10 @@
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from tests.apiserver.admission.test_mutating_policies import Configure, apply, configure  # noqa: F401
+from tests.apiserver.admission.mutating import Configure, apply, configure  # noqa: F401
 from tests.apiserver.conftest import Api
+from tests.apiserver.extensions.definitions import DEFINITIONS, establish
 from tests.apiserver.extensions.made import definition, instance, version
-from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 
 #: The store implementation makes no difference here.
 pytestmark = pytest.mark.parametrize("server", ["etcd_raft"], indirect=True)

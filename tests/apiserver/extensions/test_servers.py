@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from tests.apiserver.conftest import Api, http_client
+from tests.apiserver.extensions.definitions import DEFINITIONS, establish
 from tests.apiserver.extensions.made import definition, instance, version
-from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 from tests.apiserver.harness import TOKEN, ApiServer
 
 

@@ -6,11 +6,10 @@ import pytest
 
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import ANY_STORE, Api, http_client
+from tests.apiserver.extensions.definitions import DEFINITIONS, NUMBER, TEXT, establish, schema
 from tests.apiserver.extensions.made import definition, version
-from tests.apiserver.extensions.test_conversion import NUMBER, TEXT, schema
-from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 from tests.apiserver.harness import TOKEN, ApiServer
-from tests.apiserver.test_watches import watching
+from tests.apiserver.watching import watching
 from tests.waiting import eventually_async
 
 pytestmark = ANY_STORE

@@ -6,20 +6,9 @@ import json
 import websocket
 
 from tests.apiserver.conftest import Api
-from tests.apiserver.harness import TOKEN, ApiServer
+from tests.apiserver.handlers.sockets import connect
+from tests.apiserver.harness import ApiServer
 from tests.apiserver.manifests import config_map
-
-
-def connect(server: ApiServer, target: str, *protocols: str) -> websocket.WebSocket:
-    """Open a blocking WebSocket to the server."""
-    return websocket.create_connection(
-        server.url.replace("https", "wss") + target,
-        header=[f"Authorization: Bearer {TOKEN}"],
-        subprotocols=list(protocols) or None,
-        sslopt={"ca_certs": str(server.pki.ca)},
-        timeout=90,
-        http_no_proxy=["*"],
-    )
 
 
 async def test_a_watch_by_websocket_has_an_event_in_each_message(api: Api, namespace: str, server: ApiServer) -> None:

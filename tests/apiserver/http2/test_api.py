@@ -6,11 +6,11 @@ import json
 import pytest
 from hyperframe.frame import DataFrame, GoAwayFrame
 
+from tests.apiserver.backend import backend, base  # noqa: F401
 from tests.apiserver.conftest import ANY_STORE
 from tests.apiserver.harness import TOKEN
 from tests.apiserver.http2.peer import DEADLINE, RawPeer, client_context, connected, request_fields
 from tests.apiserver.manifests import config_map
-from tests.apiserver.test_proxies import backend, base  # noqa: F401
 from tests.waiting import eventually_async
 
 pytestmark = ANY_STORE

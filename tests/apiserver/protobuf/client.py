@@ -44,3 +44,6 @@ async def watching(api, path, headers=TYPED, **params):
         assert response.headers["content-type"] == f"{MEDIA_TYPE};stream=watch"
         async with contextlib.aclosing(events(response)) as iterator:
             yield iterator
+
+
+STREAMING_LIST = {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan", "allowWatchBookmarks": "true"}

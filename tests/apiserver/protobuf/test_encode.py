@@ -8,7 +8,7 @@ from minik8s.apiserver.protobuf.encode import encode_body
 from tests.apiserver.conftest import Api
 from tests.apiserver.manifests import config_map
 from tests.apiserver.protobuf.client import watching
-from tests.apiserver.protobuf.test_decode import body, field, pair
+from tests.apiserver.protobuf.wire import body, field, pair
 
 ONLY = {"accept": MEDIA_TYPE}
 

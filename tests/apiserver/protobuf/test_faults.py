@@ -5,8 +5,7 @@ import pytest
 from minik8s.apiserver.protobuf import MEDIA_TYPE
 from tests.apiserver.harness import ApiServer, Store
 from tests.apiserver.manifests import config_map
-from tests.apiserver.protobuf.client import TYPED, decoded, watching
-from tests.apiserver.protobuf.test_serving import STREAMING_LIST
+from tests.apiserver.protobuf.client import STREAMING_LIST, TYPED, decoded, watching
 
 
 @pytest.fixture(scope="module")

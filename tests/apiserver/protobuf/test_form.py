@@ -11,7 +11,7 @@ from minik8s.apiserver.handlers import protobufform
 from minik8s.apiserver.protobuf import decode_body
 from tests.apiserver.cacher.filled import PODS, Pods
 from tests.apiserver.protobuf.client import decode_event
-from tests.apiserver.test_timeslice import count_time
+from tests.apiserver.slices import count_time
 from tests.steady import steady
 
 

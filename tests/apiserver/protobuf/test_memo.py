@@ -11,7 +11,7 @@ from benchmarks import podmix
 from minik8s.apimachinery.schema import decode, schema_for
 from minik8s.apiserver.protobuf import _memo, encode
 from tests.apiserver.cacher.filled import PODS
-from tests.apiserver.protobuf.test_every_kind import SERVED, stored
+from tests.apiserver.protobuf.samples import SERVED, stored
 from tests.steady import steady
 
 #: Values that Python finds equal, or that are alike in JSON, and whose encodings differ.

@@ -7,13 +7,12 @@ from minik8s.apiserver.protobuf.encode import encode_body
 from tests.apiserver.conftest import ANY_STORE
 from tests.apiserver.extensions.made import definition, instance
 from tests.apiserver.manifests import config_map, deployment
-from tests.apiserver.protobuf.client import TYPED, decoded, metadata_only, watching
+from tests.apiserver.protobuf.client import STREAMING_LIST, TYPED, decoded, metadata_only, watching
 from tests.waiting import eventually_async
 
 pytestmark = ANY_STORE
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 SENDING = {**TYPED, "content-type": MEDIA_TYPE}
-STREAMING_LIST = {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan", "allowWatchBookmarks": "true"}
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.apimachinery.validation.address_rules import validate_cidr, validate_ip
-from tests.apiserver.registry.kinds.test_validation import network_policy
+from tests.apiserver.registry.kinds.policies import network_policy
 from tests.apiserver.registry.made import create, service, strategy_of, update, update_refusals
 
 

@@ -2,39 +2,15 @@
 
 import asyncio
 import copy
-from pathlib import Path
-from typing import Any
 
 import pytest
-import yaml
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.resources import RESOURCES, by_kind
 from tests.apiserver.conftest import Api
-from tests.apiserver.registry.kinds.test_certificate_rules import request as certificate_request
-from tests.apiserver.registry.kinds.test_trust import bundle as trust_bundle
-from tests.apiserver.registry.kinds.test_trust import request as pod_certificate_request
 from tests.apiserver.registry.made import Object
+from tests.apiserver.registry.roundtrip import OBJECTS, lost
 
-FOLDER = Path(__file__).parent / "full"
-OBJECTS: list[Object] = [
-    *(o for file in ("workloads", "others") for o in yaml.safe_load((FOLDER / f"{file}.yaml").read_text())),
-    {**certificate_request(expirationSeconds=3600), "metadata": {"name": "full"}},
-    trust_bundle(name="a.example:s:full", signerName="a.example/s"),
-    {**pod_certificate_request(unverifiedUserAnnotations={"a.example/b": "c"}), "metadata": {"name": "full"}},
-    {
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "ServiceCIDR",
-        "metadata": {"name": "full"},
-        "spec": {"cidrs": ["10.200.0.0/24"]},
-    },
-    {
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "IPAddress",
-        "metadata": {"name": "10.200.1.1"},
-        "spec": {"parentRef": {"resource": "services", "namespace": "nowhere", "name": "x"}},
-    },
-]
 #: Lists to which admission adds: the usual tolerations, and the taints of a node that is not ready.
 GROWN = {"Pod": {".spec.tolerations"}, "Node": {".spec.taints"}}
 
@@ -42,15 +18,6 @@ GROWN = {"Pod": {".spec.tolerations"}, "Node": {".spec.taints"}}
 def test_round_trip_samples_cover_every_kind() -> None:
     here = {(o["apiVersion"], o["kind"]) for o in OBJECTS}
     assert {(r.api_version, r.kind) for r in RESOURCES if r.stored} == here
-
-
-def lost(sent: Any, found: Any, path: str = "") -> list[str]:
-    """List the paths of fields that are missing or changed."""
-    if isinstance(sent, dict) and isinstance(found, dict):
-        return [e for k, v in sent.items() for e in lost(v, found.get(k), f"{path}.{k}")]
-    if isinstance(sent, list) and isinstance(found, list) and len(sent) == len(found):
-        return [e for i, v in enumerate(sent) for e in lost(v, found[i], f"{path}[{i}]")]
-    return [] if sent == found else [path]
 
 
 def is_settled(obj: Object) -> bool:

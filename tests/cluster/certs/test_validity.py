@@ -16,7 +16,7 @@ from minik8s.cluster.certs import certificates, keyfiles, validity
 from minik8s.cluster.planning.parts import Request
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.kubeclient.wire import ConnectError
-from tests.cluster.certs.test_certificates import make
+from tests.cluster.certs.samples import make
 
 
 def jump(monkeypatch, days):

@@ -1,15 +1,15 @@
 """Routes and rules as a function of the Nodes."""
 
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
 from minik8s.cluster.machines import publishing
 from minik8s.cluster.machines.routing import apply, for_first_host, for_joined_host, remove
-from minik8s.cluster.machines.topology import MACHINE_ADDRESS, Topology
+from minik8s.cluster.machines.topology import Topology
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.machines.lan import Lan
+from tests.cluster.machines.nodes import JOINED, NODES, meshed, node
 from tests.security.wires import inside, run
 
 
@@ -17,19 +17,6 @@ from tests.security.wires import inside, run
 def lan() -> Iterator[Lan]:
     with Lan("first", "second") as lan:
         yield lan
-
-
-def node(name: str, address: str, network: str) -> dict[str, Any]:
-    addresses = [{"type": "InternalIP", "address": address}]
-    return {"metadata": {"name": name}, "spec": {"podCIDR": network}, "status": {"addresses": addresses}}
-
-
-JOINED = {"first": "192.168.1.1", "address": "192.168.1.2", "pods": "10.64.128.0/17"}
-NODES = [
-    node("node-1", "10.64.0.11", "10.64.128.0/24"),
-    node("far", "192.168.1.2", "10.64.129.0/24"),
-    node("further", "192.168.1.3", "10.64.130.0/24"),
-]
 
 
 def test_first_host_routes_to_joined_hosts_and_accepts_their_traffic() -> None:
@@ -85,14 +72,6 @@ def test_one_nodes_invalid_address_does_not_break_other_routes(lan: Lan) -> None
         assert f"{honest} via {lan.addresses['second']}" in shown, claim
         assert liar not in shown
         assert len(problems) == 1
-
-
-def meshed(made: dict[str, Any], address: str) -> dict[str, Any]:
-    metadata = made["metadata"]
-    return {
-        **made,
-        "metadata": {**metadata, "annotations": {**metadata.get("annotations", {}), MACHINE_ADDRESS: address}},
-    }
 
 
 def test_joined_hosts_route_directly_unless_the_other_runs_an_earlier_release() -> None:

@@ -10,7 +10,7 @@ from minik8s.cluster.machines import wireguard
 from minik8s.cluster.machines.routing import check_wireguard, for_first_host, for_joined_host
 from minik8s.cluster.machines.topology import Topology
 from minik8s.cluster.state.spec import Spec
-from tests.cluster.machines.test_routing import JOINED, NODES, meshed, node
+from tests.cluster.machines.nodes import JOINED, NODES, meshed, node
 
 KEYS = [
     "EOr3mTpdyH+IQ/8XsPyTKT/iy7TvFKJwDXxUfm3Ga0s=",

@@ -14,7 +14,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.auth.tokenkeys import Keys
-from tests.cluster.operations.test_reconfiguration import key, write_keys
+from tests.cluster.operations.keyfiles import key, write_keys
 
 ROOT_CA = "/registry/configmaps/kube-system/kube-root-ca.crt"
 DELETED_ROOT_CA = "/registry/configmaps/team/kube-root-ca.crt"

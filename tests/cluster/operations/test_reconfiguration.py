@@ -1,34 +1,21 @@
 """Edited files of flags, and encryption configurations that cannot read what is stored."""
 
-import base64
 import copy
-import json
 
 import pytest
 
-from minik8s.apiserver.encryption import _offline, configuration
+from minik8s.apiserver.encryption import _offline
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import reconfiguration
 from minik8s.cluster.operations.recovery import repair
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.operations.keyfiles import key, write_keys
 from tests.cluster.operations.stopped import KEY, VALUE, stopped_cluster
 
 QUIET = Progress(quiet=True)
 IDENTITY = {"identity": {}}
-
-
-def key(name, secret=""):
-    return {
-        "aescbc": {"keys": [{"name": name, "secret": base64.b64encode((secret or name).encode().ljust(32)).decode()}]}
-    }
-
-
-def write_keys(file, *providers, resource="configmaps"):
-    entry = {"resources": [resource], "providers": providers}
-    file.write_text(json.dumps({"kind": "EncryptionConfiguration", "resources": [entry]}))
-    return configuration.read(str(file))
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import pki
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from tests.cluster.planning.config.test_loader import read
+from tests.cluster.planning.config.files import read
 
 CHOSEN = "172.20.8.0/22"
 PATCH = json.dumps({"kind": "ClusterConfiguration", "networking": {"serviceSubnet": CHOSEN}})

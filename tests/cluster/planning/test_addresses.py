@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.spec import Spec
-from tests.cluster.planning.upstream.test_plan import HOME, flags
+from tests.cluster.planning.upstream.flags import HOME, flags
 
 BOTH = "127.0.0.1,10.64.0.1"
 

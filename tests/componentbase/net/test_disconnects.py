@@ -12,23 +12,18 @@ import pytest
 import uvloop
 from starlette.requests import Request as KubeletRequest
 
-from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.aggregation.proxy import proxy_request
 from minik8s.apiserver.handlers.subresources import log, tunnel
-from minik8s.apiserver.handlers.subresources import proxy as pod_proxy
 from minik8s.apiserver.kubelet import Kubelets
-from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Stream
-from minik8s.apiserver.serving import server as api_server
 from minik8s.cli.cmd import portforward as cli_forward
-from minik8s.cli.cmd import proxy as cli_proxy
-from minik8s.componentbase.net import asgi, relay
+from minik8s.componentbase.net import relay
 from minik8s.componentbase.net.httpstream import Location
 from minik8s.kubelet.server import streams as kubelet_streams
 from minik8s.operatorcheck import _proxy as check_proxy
 from minik8s.proxy.published._splice import SplicingRelay
 from minik8s.proxy.relay import TcpRelay
 from tests.addons.ingress import proxying
+from tests.componentbase.net.servers import api, mk8s_proxy, pod, port_of
 from tests.waiting import stretched
 
 HEAD = b"POST /api/v1/namespaces/a/pods/b/proxy/ HTTP/1.1\r\nHost: shop.example\r\n"
@@ -45,11 +40,6 @@ MOMENTS = {
 }
 
 
-def port_of(stack, server):
-    stack.callback(server.close)
-    return server.sockets[0].getsockname()[1]
-
-
 async def service(stack, backend, kind=TcpRelay):
     tcp = kind(Mock(choices=lambda _: [Mock(ip=backend.host, port=backend.port)]))
     await tcp.start("127.0.0.1", 0)
@@ -63,28 +53,6 @@ async def published(stack, backend):
 
 async def ingress(stack, backend):
     return (await stack.enter_async_context(proxying.Proxy((backend.host, backend.port)))).port
-
-
-async def api(stack, handler):
-    async def app(scope, receive, send):
-        request = Request(scope, receive, send)
-        try:
-            response = await handler(request)
-        except StatusError as error:
-            response = error
-        if isinstance(response, Stream):
-            await response.send(request)
-        elif response is not None:
-            await asgi.respond(send, response.code if isinstance(response, StatusError) else 503)
-
-    server = api_server.build(app, "", "", "")
-    protocol = partial(api_server.Protocol, server.config, server.server_state, {})
-    return port_of(stack, await asyncio.get_running_loop().create_server(protocol, "127.0.0.1", 0))
-
-
-async def pod(stack, backend):
-    stack.enter_context(patch.object(pod_proxy, "admit_connection", AsyncMock()))
-    return await api(stack, lambda request: pod_proxy._forward(request, Mock(), Mock(), backend))
 
 
 async def aggregated_api(stack, backend):
@@ -131,13 +99,6 @@ async def port_forward(stack, backend, protocols=cli_forward._PROTOCOLS):
 
 async def upstream_port_forward(stack, backend):
     return await port_forward(stack, backend, ["v4.channel.k8s.io"])
-
-
-async def mk8s_proxy(stack, backend):
-    session = Mock(config=Mock(server=backend.url(""), proxy_url=""), client=Mock(tls=None, identity=dict))
-    options = Mock(api_prefix="/", www="", www_prefix="/static/")
-    server = await asyncio.start_server(lambda *client: cli_proxy._serve(session, options, client), "127.0.0.1", 0)
-    return port_of(stack, server)
 
 
 async def operator_check(stack, backend):

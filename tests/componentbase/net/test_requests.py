@@ -8,7 +8,7 @@ import pytest
 from minik8s.componentbase.net import asgi
 from minik8s.componentbase.net.httpstream import Location
 from minik8s.etcd_raft.server.web import TEXT, WebServer
-from tests.componentbase.net.test_disconnects import mk8s_proxy, pod, port_of
+from tests.componentbase.net.servers import mk8s_proxy, pod, port_of
 from tests.waiting import stretched
 
 POST = b"POST /api/v1/namespaces/a/pods/b/proxy/ HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"

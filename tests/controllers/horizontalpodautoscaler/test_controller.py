@@ -13,7 +13,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client
 from tests.apiserver.extensions.made import definition, version
-from tests.controllers.test_cluster import namespace, workload
+from tests.controllers.workloads import namespace, workload
 from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.usefixtures("hollow")

@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from minik8s.apimachinery import volumes
+from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
+from minik8s.controllers.persistentvolumes.plan import ClaimStep, claim_step
 
 
 def volume(name: str = "pv", size: str = "1Gi", *, phase: str = "Available", **more: Any) -> Object:
@@ -45,3 +46,11 @@ def on_host(name: str) -> Object:
     """Build a volume ``nodeAffinity`` for one hostname."""
     here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [name]}
     return {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}
+
+
+COMPLETE = {volumes.BIND_COMPLETED: "yes", volumes.BOUND_BY_CONTROLLER: "yes"}
+
+
+def next_for(of: Object, *known: Object, delayed: bool = False, pods: tuple[str, ...] = ()) -> ClaimStep:
+    by_name = {meta.name(v): v for v in known}
+    return claim_step(of, known, by_name.get, delayed=delayed, pods=pods)

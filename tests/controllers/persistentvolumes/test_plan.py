@@ -8,7 +8,6 @@ from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.persistentvolumes.plan import (
     Bind,
-    ClaimStep,
     Finish,
     Mismatch,
     Phase,
@@ -17,19 +16,12 @@ from minik8s.controllers.persistentvolumes.plan import (
     Unbind,
     claim_bound,
     claim_status,
-    claim_step,
     unbound,
     volume_step,
 )
-from tests.controllers.persistentvolumes.making import claim, link, volume
+from tests.controllers.persistentvolumes.making import COMPLETE, claim, link, next_for, volume
 
-COMPLETE = {volumes.BIND_COMPLETED: "yes", volumes.BOUND_BY_CONTROLLER: "yes"}
 OURS = {volumes.BOUND_BY_CONTROLLER: "yes"}
-
-
-def next_for(of: Object, *known: Object, delayed: bool = False, pods: tuple[str, ...] = ()) -> ClaimStep:
-    by_name = {meta.name(v): v for v in known}
-    return claim_step(of, known, by_name.get, delayed=delayed, pods=pods)
 
 
 def told(step: Any) -> tuple[str, str, str]:

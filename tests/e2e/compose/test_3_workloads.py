@@ -7,7 +7,7 @@ import re
 import shlex
 from functools import partial
 
-from tests.addons.ingress.test_controller import definition
+from tests.addons.ingress.objects import definition
 from tests.e2e.compose.journey import (
     MARKS,
     Terminal,

@@ -13,8 +13,8 @@ import pytest
 from minik8s.etcd_raft.grpc.client import Channel
 from minik8s.etcd_raft.grpc.server import Server
 from minik8s.etcd_raft.grpc.status import Code, RpcError
+from tests.etcd_raft.authority import Authority
 from tests.etcd_raft.grpc.raw import Methods
-from tests.etcd_raft.test_tls import Authority
 from tests.ports import free_ports
 from tests.steady import steady
 from tests.waiting import eventually_async

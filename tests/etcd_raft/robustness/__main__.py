@@ -33,8 +33,8 @@ async def _repeat(folder: Path, chosen: list[Fault], flags: argparse.Namespace) 
 
 
 async def _crash_points(folder: Path) -> list[str]:
+    from tests.etcd_raft.robustness.crash_points import FLAGS, crash_at
     from tests.etcd_raft.robustness.crashing import POINTS
-    from tests.etcd_raft.robustness.test_crash_points import FLAGS, crash_at
 
     with linked(folder, 1, FLAGS) as cluster:
         await cluster.ready()

@@ -44,6 +44,8 @@ from tests.waiting import eventually, eventually_async
 IMAGE = "mk8s.local/host"
 SECONDS = 20.0
 
+pytest.register_assert_rewrite("tests.kubelet.cri.contract")
+
 BUSYBOX = f"tests.example/busybox:{os.getpid()}"  # Docker's engine is everybody's
 DOCKER = os.environ.get("DOCKER_HOST", "unix:///var/run/docker.sock")
 CONTAINERD = [pytest.mark.binary("containerd", "ctr", "runc"), pytest.mark.xdist_group("containerd")]

@@ -25,7 +25,7 @@ from minik8s.kubelet.criapi import (
 )
 from tests.kubelet.cri.conftest import IMAGE, AnyNode, Engine, running
 from tests.kubelet.images.archives import docker_files, packed
-from tests.kubelet.images.test_docker_registry import HTPASSWD, PRIVATE, busybox_image, push, serving
+from tests.kubelet.images.docker_registry import HTPASSWD, PRIVATE, busybox_image, push, serving
 from tests.ports import free_port
 
 pytestmark = [

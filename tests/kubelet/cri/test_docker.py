@@ -5,7 +5,7 @@ import shutil
 import socket
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -13,7 +13,6 @@ import pytest
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.images import DockerImages
-from minik8s.kubelet.cri.docker.purge import purge
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import (
@@ -27,43 +26,15 @@ from minik8s.kubelet.criapi import (
     RuntimeServiceError,
     SandboxState,
 )
-from tests.kubelet.cri.conftest import Node
+from tests.kubelet.cri.docker_node import ENDPOINT, IMAGE, REPOSITORY, DockerNode
+from tests.kubelet.cri.docker_node import busybox as busybox
+from tests.kubelet.cri.docker_node import node as node
+from tests.kubelet.images.docker_registry import HTPASSWD, PRIVATE, push, serving
 from tests.kubelet.images.registry_server import build, tar_of
-from tests.kubelet.images.test_docker_registry import HTPASSWD, PRIVATE, push, serving
 from tests.ports import free_port
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.docker, pytest.mark.binary("busybox")]
-
-IMAGE = "mk8s.local/busybox:latest"
-ENDPOINT = os.environ.get("DOCKER_HOST", "unix:///var/run/docker.sock")
-REPOSITORY = Path(__file__).parents[3]
-
-
-@pytest.fixture(scope="session")
-def busybox() -> str:
-    if subprocess.run(["docker", "image", "inspect", IMAGE], capture_output=True).returncode:
-        subprocess.run([str(REPOSITORY / "tests" / "images" / "build.sh"), IMAGE], check=True)
-    return IMAGE
-
-
-class DockerNode(Node):
-    async def create(self, sandbox: str, script: str, name: str = "main", **fields: object) -> str:
-        fields.setdefault("image", IMAGE)
-        return await super().create(sandbox, script, name, **fields)
-
-
-@pytest.fixture
-async def node(own_network: None, busybox: str, tmp_path: Path) -> AsyncIterator[DockerNode]:
-    root_dir = str(tmp_path / "node")
-    runtime, images = connect(ENDPOINT, node_name="docker-test", root_dir=root_dir, pod_cidr="10.98.3.0/24")
-    await runtime.start()
-    found = DockerNode(runtime, images, root_dir, tmp_path / "logs")
-    try:
-        yield found
-    finally:
-        await found.runtime.close()
-        assert await asyncio.to_thread(purge, ENDPOINT, root_dir) == []
 
 
 async def restarted(node: DockerNode, endpoint: str = ENDPOINT) -> DockerNode:

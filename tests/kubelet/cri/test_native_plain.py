@@ -14,7 +14,7 @@ from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim import launch, users
 from minik8s.kubelet.criapi import ContainerState, LinuxResources, RuntimeServiceError
 from tests.kubelet.cri.conftest import SECONDS, Node
-from tests.kubelet.cri.test_native_streams import collect, read_until
+from tests.kubelet.cri.streams import collect, read_until
 
 pytestmark = pytest.mark.linux
 

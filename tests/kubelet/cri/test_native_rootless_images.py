@@ -7,12 +7,12 @@ from pathlib import Path
 import orjson
 import pytest
 
-from tests.kubelet.cri import test_native_rootless as rootless
+from tests.kubelet.cri.plain_user import NOBODY, interpreter
+from tests.kubelet.cri.plain_user import home as home
 from tests.kubelet.images.samples import write_server_image
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "busybox")]
 
-home = rootless.home
 
 SCRIPT = """
 import asyncio, fcntl, os, signal, sys
@@ -77,17 +77,17 @@ def run(home, cases, *, subordinate_ids):
     """With ``subordinate_ids`` the node has namespaces as ``up`` makes them; we write the maps in newuidmap's place."""
     write_server_image(home / "home" / "image.tar", "server:1")
     (home / "script.py").write_text(SCRIPT)
-    command = [rootless.interpreter(), home / "script.py", home / "code", home / "home", orjson.dumps(cases)]
+    command = [interpreter(), home / "script.py", home / "code", home / "home", orjson.dumps(cases)]
     if subordinate_ids:
         command = ["unshare", "--user", "--mount", "--net", "sh", "-c", 'echo; read go; exec "$@"', "sh", *command]
-    user = {"user": rootless.NOBODY, "group": rootless.NOBODY, "extra_groups": []}
+    user = {"user": NOBODY, "group": NOBODY, "extra_groups": []}
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen(command, env={"PATH": os.environ["PATH"]}, cwd="/", text=True, **user, **pipes) as node:
         try:
             if subordinate_ids:
                 node.stdout.readline()
                 for name in ("uid_map", "gid_map"):
-                    Path(f"/proc/{node.pid}/{name}").write_text(f"0 {rootless.NOBODY} 1\n1 200000 65535\n")
+                    Path(f"/proc/{node.pid}/{name}").write_text(f"0 {NOBODY} 1\n1 200000 65535\n")
             output, errors = node.communicate("\n", timeout=120)
         finally:
             node.kill()

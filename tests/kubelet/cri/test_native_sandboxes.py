@@ -13,6 +13,7 @@ from minik8s.kubelet.criapi import (
     SandboxState,
 )
 from tests.kubelet.cri.conftest import Node
+from tests.kubelet.cri.streams import CLIENT, SERVER
 
 pytestmark = pytest.mark.root
 
@@ -25,25 +26,6 @@ async def test_sandboxes_get_pod_cidr_addresses_and_reach_each_other(native: Nod
     assert {ip.rpartition(".")[0] for ip in (first, second)} == {"10.99.3"}
     await native.run(one, "", command=["python3", "-c", SERVER])
     assert await native.output(two, f"python3 -c '{CLIENT}' {first}") == f"from {second}"
-
-
-SERVER = """
-import socket
-s = socket.create_server(("0.0.0.0", 80))
-while True:
-    c, peer = s.accept()
-    c.sendall(("from " + peer[0]).encode())
-    c.close()
-"""
-CLIENT = """
-import socket, sys, time
-for _ in range(2000):
-    try:
-        print(socket.create_connection((sys.argv[1], 80), 60).recv(99).decode())
-        break
-    except ConnectionRefusedError:
-        time.sleep(0.05)
-"""
 
 
 async def test_containers_of_a_sandbox_share_network_ipc_and_hostname_but_not_processes(native: Node) -> None:

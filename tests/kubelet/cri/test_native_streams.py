@@ -5,28 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.criapi import ContainerState, ExecSession, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError, SecurityContext
 from tests.kubelet.cri.conftest import SECONDS, Node
+from tests.kubelet.cri.streams import collect, read_until
 
 pytestmark = pytest.mark.root
-
-
-async def collect(session: ExecSession) -> dict[int, bytes]:
-    streams = {1: bytearray(), 2: bytearray()}
-    async with asyncio.timeout(SECONDS):
-        async for number, data in session.output():
-            streams[number] += data
-    return {number: bytes(data) for number, data in streams.items()}
-
-
-async def read_until(session: ExecSession, text: bytes) -> bytes:
-    seen = b""
-    async with asyncio.timeout(SECONDS):
-        async for _number, data in session.output():
-            seen += data
-            if text in seen:
-                return seen
-    raise AssertionError(f"the stream ended without {text!r}: {seen!r}")
 
 
 async def test_exec_runs_inside_with_the_containers_identity_and_environment(native: Node) -> None:

@@ -10,7 +10,7 @@ from minik8s.kubelet.cri.docker.purge import purge
 from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import ContainerState, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
-from tests.kubelet.cri import test_runtimes as shared
+from tests.kubelet.cri import contract
 from tests.kubelet.cri.conftest import Engine
 from tests.podman import podman_service
 
@@ -26,14 +26,14 @@ def engine(busybox):
         yield Engine(endpoint, f"--engine={endpoint}", partial(purge, endpoint))
 
 
-test_shared_namespaces = shared.test_containers_of_a_pod_share_ip_shared_memory_and_loopback
-test_exit_event_and_log = shared.test_a_container_ends_with_its_exit_code_and_its_log_in_cri_format
-test_stop = shared.test_stop_sends_sigterm_first_and_kills_what_ignores_it
-test_security_context = shared.test_security_context_user_volumes_and_read_only_root_are_applied
-test_resize = shared.test_limits_can_be_changed_while_a_container_runs
-test_seccomp_and_propagation = shared.test_seccomp_profile_and_host_mounts_apply_to_the_container
-test_writable_layer = shared.test_the_writable_layer_is_measured_without_the_image_and_volumes
-test_log_rotation = shared.test_log_rotation_loses_no_lines
+test_shared_namespaces = contract.test_containers_of_a_pod_share_ip_shared_memory_and_loopback
+test_exit_event_and_log = contract.test_a_container_ends_with_its_exit_code_and_its_log_in_cri_format
+test_stop = contract.test_stop_sends_sigterm_first_and_kills_what_ignores_it
+test_security_context = contract.test_security_context_user_volumes_and_read_only_root_are_applied
+test_resize = contract.test_limits_can_be_changed_while_a_container_runs
+test_seccomp_and_propagation = contract.test_seccomp_profile_and_host_mounts_apply_to_the_container
+test_writable_layer = contract.test_the_writable_layer_is_measured_without_the_image_and_volumes
+test_log_rotation = contract.test_log_rotation_loses_no_lines
 
 
 async def test_host_network_pod_is_in_the_network_of_its_node(node):

@@ -1,8 +1,10 @@
 """Archives of images, written by hand as the tools write them."""
 
 import json
+from pathlib import Path
 from typing import Any
 
+from minik8s.kubelet.cri.imagecommand import main
 from tests.kubelet.images.registry_server import BuiltImage, digest_of, tar_of
 
 REF, FULL = "org.opencontainers.image.ref.name", "io.containerd.image.name"
@@ -34,3 +36,9 @@ def docker_files(*images: tuple[BuiltImage, list[str]], **edits: Any) -> dict[st
 
 def packed(files: dict[str, Any]) -> bytes:
     return tar_of(*files.items())
+
+
+def load(place: Path, content: bytes, *flags: str) -> int:
+    file = place / "archive"
+    file.write_bytes(content)
+    return main(["--store", str(place / "store"), "load", *flags, str(file)])

@@ -13,18 +13,12 @@ from minik8s.kubelet.cri.imagecommand import main
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.cri import conftest as cri
-from tests.kubelet.images.archives import FULL, REF, docker_files, layout, packed
+from tests.kubelet.images.archives import FULL, REF, docker_files, layout, load, packed
 from tests.kubelet.images.registry_server import build, digest_of, tar_of
 
 pytestmark = pytest.mark.root
 
 own_network, node = cri.own_network, cri.native
-
-
-def load(place: Path, content: bytes, *flags: str) -> int:
-    file = place / "archive"
-    file.write_bytes(content)
-    return main(["--store", str(place / "store"), "load", *flags, str(file)])
 
 
 def names(place: Path) -> list[str]:

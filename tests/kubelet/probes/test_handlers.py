@@ -17,7 +17,7 @@ from minik8s.kubelet.probes.handlers import (
 )
 from tests.kubelet.fake_runtime import FakeRuntime
 from tests.kubelet.making import container
-from tests.kubelet.probes.test_http import answering, plain
+from tests.kubelet.probes.servers import answering, plain
 from tests.ports import free_port
 
 

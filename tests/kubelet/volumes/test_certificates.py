@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from minik8s.apimachinery.meta import format_time
 from minik8s.kubeclient import ApiError
 from minik8s.kubelet.volumes import _podcertificates
-from tests.apiserver.registry.kinds.test_trust import KEY, NAME, bundle, certificate, request
+from tests.apiserver.registry.kinds.trust import KEY, NAME, bundle, certificate, request
 
 API = "certificates.k8s.io/v1"
 SIGNER = "example.com/pods"

@@ -1,100 +1,21 @@
 import os
-import time
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient import ApiError
 from minik8s.kubelet.container.failures import ContainerFailure
-from minik8s.kubelet.csi.plugin import CSIPlugin
-from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting
 from minik8s.kubelet.volumes._memory import tmpfs_size
 from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount
-from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager
-from minik8s.kubelet.volumes.pvc import ClaimVolumes
-from minik8s.kubelet.volumes.tokens import TokenManager
+from minik8s.kubelet.volumes.manager import VolumeFailure
 from tests.kubelet.making import container, pod
-
-
-class Accounts:
-    """A fake TokenRequest endpoint."""
-
-    def __init__(self) -> None:
-        self.asked: list[Object] = []
-        self.lifetime = 3600.0
-        self.broken = False
-
-    def resource(self, api_version: str, plural: str) -> "Accounts":
-        return self
-
-    async def create(self, body: Object, namespace: str, *, name: str, subresource: str) -> Object:
-        if self.broken:
-            raise ApiError(403, {"message": "no such account"})
-        self.asked.append({**body, "account": f"{namespace}/{name}/{subresource}"})
-        expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + self.lifetime))
-        return {"status": {"token": f"token{len(self.asked)}", "expirationTimestamp": expires}}
-
-
-class FakeReferences:
-    """A fake reference manager that needs no API server."""
-
-    def __init__(self) -> None:
-        self.objects: dict[tuple[str, str, str], Object] = {}
-
-    def get(self, kind: str, namespace: str, name: str) -> Object | None:
-        return self.objects.get((kind, namespace, name))
-
-
-class Server:
-    """A fake API server with claims and volumes by plural and name. ``asked`` counts the reads."""
-
-    def __init__(self) -> None:
-        self.objects: dict[tuple[str, str], Object] = {}
-        self.asked = 0
-
-    def resource(self, api_version: str, plural: str) -> "_Resource":
-        return _Resource(self, plural)
-
-
-class _Resource:
-    def __init__(self, server: Server, plural: str) -> None:
-        self._server, self._plural = server, plural
-
-    async def get(self, name: str, namespace: str = "") -> Object:
-        self._server.asked += 1
-        found = self._server.objects.get((self._plural, name))
-        if found is None:
-            raise ApiError(404, {"message": f'{self._plural} "{name}" not found'})
-        return found
-
-
-class Harness:
-    def __init__(self, folder: Path, *, root: bool = False) -> None:
-        self.layout, self.references, self.accounts = Layout(str(folder)), FakeReferences(), Accounts()
-        self.tokens = TokenManager(self.accounts)  # type: ignore[arg-type]
-        self.server = Server()
-        nothing: Any = lambda: None  # noqa: E731
-        told = {"node": dict, "use_changed": nothing, "driver_came": nothing, "tell": nothing}
-        csi = CSIPlugin(self.server, self.layout, HostPaths(), self.tokens, **told)
-        claims = ClaimVolumes(self.server, self.layout, csi)  # type: ignore[arg-type]
-        self.volumes = VolumeManager(self.layout, self.references, self.tokens, claims, {}, root=root)  # type: ignore[arg-type]
+from tests.kubelet.volumes.harness import Harness, mounted, mounting_pod
 
 
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
     return Harness(tmp_path)
-
-
-def mounting_pod(volume: Object, **mount: Any) -> Object:
-    own = container(volumeMounts=[{"name": "v", "mountPath": "/v", **mount}])
-    return pod(own, volumes=[{"name": "v", **volume}])
-
-
-def mounted(harness: Harness, of: Object) -> Path:
-    return Path(harness.volumes.mounts(of, of["spec"]["containers"][0], {"SUB": "s"})[0].host_path)
 
 
 async def test_empty_dir_is_world_writable_and_removed_with_the_pod(harness: Harness) -> None:

@@ -7,8 +7,8 @@ import pytest
 
 from minik8s.kubelet.volumes.nfs import arguments
 from minik8s.kubelet.volumes.payload import VolumeError
-from tests.kubelet.volumes.test_manager import Harness, mounted, mounting_pod
-from tests.kubelet.volumes.test_pvc import bound, refusal
+from tests.kubelet.volumes.claims import bound, refusal
+from tests.kubelet.volumes.harness import Harness, mounted, mounting_pod
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ import pytest
 from minik8s.kubelet.volumes import ownership
 from minik8s.kubelet.volumes.payload import VolumeError
 from tests.kubelet.making import pod
-from tests.kubelet.volumes.test_manager import Harness
-from tests.kubelet.volumes.test_nested import mounting, mounts_of, set_up
+from tests.kubelet.volumes.harness import Harness
+from tests.kubelet.volumes.nested import mounting, mounts_of, set_up
 
 
 @pytest.fixture(autouse=True)

@@ -1,14 +1,14 @@
 import os
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.volumes.local import LocalVolumes
 from minik8s.kubelet.volumes.manager import VolumeFailure
-from tests.controllers.persistentvolumes.making import claim, link, volume
-from tests.kubelet.volumes.test_manager import Harness, mounting_pod
+from tests.controllers.persistentvolumes.making import claim, link
+from tests.kubelet.volumes.claims import bound, refusal
+from tests.kubelet.volumes.harness import Harness, mounting_pod
 
 WAITS = (
     "Unable to attach or mount volumes: unmounted volumes=[v], unattached volumes=[], failed to process volumes=[v]: "
@@ -18,16 +18,6 @@ WAITS = (
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
     return Harness(tmp_path / "kubelet")
-
-
-def bound(harness: Harness, **source: Any) -> Object:
-    """Return a pod that uses the claim ``data``, bound to a volume with this source."""
-    mine = claim(volumeName="pv", phase="Bound")
-    harness.server.objects = {
-        ("persistentvolumeclaims", "data"): mine,
-        ("persistentvolumes", "pv"): volume("pv", claimRef=link(mine), **source),
-    }
-    return mounting_pod({"persistentVolumeClaim": {"claimName": "data"}})
 
 
 async def test_claim_mounts_its_volume_path_and_the_data_outlives_the_pod(harness: Harness, tmp_path: Path) -> None:
@@ -51,12 +41,6 @@ async def test_host_path_volume_is_created_and_can_be_read_only(harness: Harness
     await harness.volumes.set_up(of)
     assert harness.volumes.mounts(of, of["spec"]["containers"][0], {})[0].readonly
     assert (tmp_path / "made").is_dir()
-
-
-async def refusal(harness: Harness, of: Object) -> str:
-    with pytest.raises(VolumeFailure) as failure:
-        await harness.volumes.set_up(of)
-    return str(failure.value)
 
 
 async def test_unusable_claim_fails_setup_with_the_reason(harness: Harness) -> None:

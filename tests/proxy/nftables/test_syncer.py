@@ -12,7 +12,7 @@ from minik8s.proxy.rules import Settings
 from tests.proxy.netns import NODE_IP, POD_IPS
 from tests.proxy.node import NFTABLES, Node
 from tests.proxy.objects import endpoint_slice, service
-from tests.proxy.test_rules import DATA
+from tests.proxy.samples import DATA
 
 pytestmark = [
     pytest.mark.root,

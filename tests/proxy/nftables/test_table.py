@@ -15,7 +15,7 @@ from minik8s.proxy.nftables.table import Table, changes, whole
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 from tests.proxy.objects import scenario
-from tests.proxy.test_rules import DATA, WEB, endpoint
+from tests.proxy.samples import DATA, WEB, endpoint
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in DATA.glob("*.yaml")))

@@ -14,8 +14,8 @@ from minik8s.proxy.policies._dns import ClusterDns
 from minik8s.proxy.policies.enforcer import Enforcer
 from minik8s.proxy.policies.selection import Pod
 from tests.kubelet.network.places import Namespaces
+from tests.proxy.policies.chains import Listed, chains_left
 from tests.proxy.policies.cluster import NODE, pod, policy
-from tests.proxy.policies.test_enforcer import Listed, chains_left
 
 DNS = ClusterDns("10.96.0.10", "10.244.0.0/16")
 NAMESPACES = {name: {"kubernetes.io/metadata.name": name} for name in ("x", "kube-system")}

@@ -11,9 +11,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.informer import Informer
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork
-from minik8s.proxy.iptables import Iptables
 from minik8s.proxy.policies.enforcer import Enforcer
 from tests.kubelet.network.places import OWN, Namespaces, listen, talk
+from tests.proxy.policies.chains import Listed, chains_left
 from tests.proxy.policies.cluster import NODE, pod, policy
 from tests.waiting import stretched
 
@@ -22,16 +22,6 @@ pytestmark = [pytest.mark.root, pytest.mark.binary("iptables")]
 #: Whether frames between two ports of a bridge pass iptables too. A namespace has its own, where the kernel has it.
 BRIDGED = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
 B = {"matchLabels": {"pod": "b"}}
-
-
-class Listed:
-    """A minimal fake informer for the enforcer."""
-
-    def __init__(self) -> None:
-        self.objects: list[Object] = []
-
-    def list(self) -> list[Object]:
-        return self.objects
 
 
 class Node:
@@ -82,10 +72,6 @@ async def node(request: Any, network: PodNetwork, namespaces: Namespaces) -> Nod
 
 def iptables(*arguments: str) -> None:
     subprocess.run(["iptables", *arguments], check=True)
-
-
-async def chains_left() -> set[str]:
-    return {name for name in (await Iptables().save()).chains.get("mangle", ()) if name.startswith("MK8S")}
 
 
 async def test_policy_isolates_pods_on_one_node_but_not_from_the_node(node: Node) -> None:

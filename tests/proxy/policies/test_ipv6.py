@@ -12,8 +12,8 @@ from minik8s.kubelet.network.pods import PodNetwork
 from minik8s.proxy.policies.addresses import block, everywhere, networks
 from minik8s.proxy.policies.enforcer import Enforcer
 from tests.kubelet.network.places import CIDR, OWN, Namespaces, listen, talk
+from tests.proxy.policies.chains import Listed
 from tests.proxy.policies.cluster import NODE, pod, policy
-from tests.proxy.policies.test_enforcer import Listed
 
 
 def test_ip_block_matches_only_its_own_ip_family() -> None:

@@ -7,8 +7,7 @@ import pytest
 import yaml
 
 from minik8s.scheduler.options import read
-
-HEAD = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+from tests.scheduler.configuration.samples import HEAD
 
 
 def write(folder: Path, **fields: Any) -> str:

@@ -14,7 +14,7 @@ from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
-from tests.scheduler.configuration.test_loader import HEAD
+from tests.scheduler.configuration.samples import HEAD
 from tests.scheduler.objects import Cluster, info, node
 
 

@@ -6,9 +6,9 @@ from minik8s.apimachinery import volumes
 from minik8s.scheduler.plugins import dynamic_resources
 from tests.controllers.persistentvolumes.making import claim, on_host, volume
 from tests.scheduler.objects import info, node
-from tests.scheduler.plugins.test_dynamic_resources import DeviceCluster, asks, entries
-from tests.scheduler.plugins.test_filter_edges import ZONE, name_is
-from tests.scheduler.plugins.test_volumes import Shop, bound_to, of_driver, using
+from tests.scheduler.plugins.affinity import ZONE, name_is
+from tests.scheduler.plugins.devices import DeviceCluster, asks, entries
+from tests.scheduler.plugins.storage import Shop, bound_to, of_driver, using
 
 
 def test_a_volume_without_a_claim_does_not_hide_a_missing_claim():

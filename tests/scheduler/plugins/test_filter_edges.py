@@ -5,7 +5,7 @@ import pytest
 from minik8s.scheduler.diagnosis import FitError
 from minik8s.scheduler.pod import PodInfo
 from tests.scheduler.objects import Cluster, info, node, pod
-from tests.scheduler.plugins.test_plugins import ZONE, expression, require
+from tests.scheduler.plugins.affinity import ZONE, expression, name_is, require
 
 WEB = {"app": "web"}
 TAINT = {"key": "dedicated", "effect": "NoSchedule"}
@@ -46,10 +46,6 @@ def test_preemption_helps_only_if_it_can_resolve_every_shortage():
     assert cluster.place("there") == "a"
     assert cluster.refusal().rejections["a"].resolvable
     assert not cluster.refusal(requests={"cpu": "5"}).rejections["a"].resolvable
-
-
-def name_is(operator, *names):
-    return {"key": "metadata.name", "operator": operator, "values": list(names)}
 
 
 def terms(*found):

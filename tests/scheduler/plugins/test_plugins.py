@@ -9,17 +9,7 @@ from minik8s.apimachinery.selectors import Selector, from_set
 from minik8s.scheduler.plugins.image_locality import normalized_image
 from minik8s.scheduler.pod import PodInfo
 from tests.scheduler.objects import Cluster, info, node
-
-ZONE = "topology.kubernetes.io/zone"
-
-
-def require(**nodeselector: Any) -> dict[str, Any]:
-    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": nodeselector}}
-
-
-def expression(key: str, operator: str, *values: str) -> dict[str, Any]:
-    return {"nodeSelectorTerms": [{"matchExpressions": [{"key": key, "operator": operator, "values": list(values)}]}]}
-
+from tests.scheduler.plugins.affinity import ZONE, expression, require
 
 # --- node selectors ---------------------------------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.testing.test_plugin import PYTEST
+from tests.testing.subpytest import PYTEST
 
 pytestmark = pytest.mark.cluster
 

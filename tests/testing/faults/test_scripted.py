@@ -1,40 +1,13 @@
 """What a client sees of each fault, who is spared, and who may switch faults on."""
 
-import contextlib
-import json
-
 import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.apifaults import FaultClient
-from minik8s.testing import clients
+from tests.testing.faults.api import api as api
+from tests.testing.faults.api import config_map, names, watching
 
 pytestmark = pytest.mark.cluster(nodes=0, faults=True)
-
-
-@pytest.fixture
-def api(cluster, namespace):
-    """An HTTP client for the ConfigMaps of the test's namespace, as a program under test."""
-    cluster.wait_for("configmap/kube-root-ca.crt", timeout=120)
-    with clients.httpx(cluster) as client:
-        client.base_url, client.timeout = f"{cluster.url}/api/v1/namespaces/{namespace}", 120
-        client.headers["user-agent"] = "my-operator/1.0"
-        yield client
-
-
-def config_map(name, **data):
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
-
-
-@contextlib.contextmanager
-def watching(api, version=None):
-    version = version or api.get("configmaps").json()["metadata"]["resourceVersion"]
-    with api.stream("GET", "configmaps", params={"watch": 1, "resourceVersion": version}) as response:
-        yield (json.loads(line) for line in response.iter_lines())
-
-
-def names(events, count):
-    return [next(events)["object"]["metadata"]["name"] for _ in range(count)]
 
 
 def test_a_held_event_and_those_behind_it_arrive_in_order_on_release(cluster, api):

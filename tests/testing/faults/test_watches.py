@@ -7,7 +7,7 @@ from itertools import islice
 import pytest
 
 from minik8s.cluster.operations.apifaults import FaultClient
-from tests.testing.faults.test_scripted import api, config_map, names, watching
+from tests.testing.faults.api import api, config_map, names, watching
 
 __all__ = ["api"]
 pytestmark = pytest.mark.cluster(nodes=0, faults=True)

@@ -9,8 +9,8 @@ import pytest
 from minik8s.addons.ingress.actions import Timeouts
 from minik8s.addons.ingress.certificates import context
 from tests.addons.ingress.annotations.site import Table, basic, served
+from tests.addons.ingress.objects import certificate
 from tests.addons.ingress.proxying import Endpoint, Proxy, answer, endpoint, request_of, response
-from tests.addons.ingress.test_controller import certificate
 
 BASIC = {"auth-type": "basic", "auth-secret": "default/users"}
 POST = b"POST / HTTP/1.1\r\nHost: shop.example\r\n"

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from tests.apiserver.registry.kinds.policies import network_policy
 from tests.apiserver.registry.made import (
     Object,
     changed,
@@ -46,15 +47,6 @@ def ingress_class(**spec: Any) -> Object:
         "kind": "IngressClass",
         "metadata": {"name": "nginx"},
         "spec": {"controller": "example.com/nginx", **spec},
-    }
-
-
-def network_policy(**spec: Any) -> Object:
-    return {
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "NetworkPolicy",
-        "metadata": {"name": "deny", "namespace": "default"},
-        "spec": {"podSelector": {}, **spec},
     }
 
 

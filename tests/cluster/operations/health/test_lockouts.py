@@ -14,7 +14,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.diagnosis import ComponentState
 from minik8s.kubeclient import Client, Config
 from tests.apiserver.conftest import pki  # noqa: F401
-from tests.apiserver.encryption.test_configuration import key
+from tests.apiserver.encryption.keys import key
 from tests.apiserver.harness import ApiServer, Store
 from tests.waiting import eventually_async
 

@@ -5,8 +5,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import flags
 from minik8s.cluster.planning.config import componentpatches
-from tests.cluster.planning.config.test_loader import read
-from tests.cluster.planning.config.test_notes import api_server, patches, settings_of
+from tests.cluster.planning.config.files import api_server, patches, read, settings_of
 
 KUBELET = {"kind": "KubeletConfiguration"}
 

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import flags
-from tests.cluster.planning.config.test_loader import read
+from tests.cluster.planning.config.files import read
 
 
 def field(patch, kind="ClusterConfiguration"):

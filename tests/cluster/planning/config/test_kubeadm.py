@@ -6,9 +6,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import loader
-from tests.cluster.planning.config.test_loader import read
-from tests.cluster.planning.config.test_notes import api_server, patches, registration, settings_of
-from tests.cluster.planning.config.test_settings import planned
+from tests.cluster.planning.config.files import api_server, patches, planned, read, registration, settings_of
 
 SIGNING_KEY = "service-account-signing-key-file"
 

@@ -8,12 +8,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 from minik8s.cluster.planning.config import loader, settings
-from minik8s.cluster.planning.config.schema import Cluster
-
-
-def read(folder: Path, text: str) -> tuple[Cluster, list[str]]:
-    (folder / "cluster.yaml").write_text(text)
-    return loader.read(folder / "cluster.yaml")
+from tests.cluster.planning.config.files import read
 
 
 @pytest.mark.parametrize(

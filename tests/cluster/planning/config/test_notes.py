@@ -1,31 +1,12 @@
 """Every part of a cluster file takes effect, gets a note, or is refused."""
 
-import json
-
 import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import settings
-from tests.cluster.planning.config.test_loader import read
-from tests.cluster.planning.config.test_settings import planned
+from tests.cluster.planning.config.files import api_server, patches, planned, read, registration, settings_of
 
 K3D = "apiVersion: k3d.io/v1alpha5\n"
-
-
-def patches(*documents):
-    return f"kubeadmConfigPatches: {json.dumps([json.dumps(document) for document in documents])}\n"
-
-
-def registration(kind="InitConfiguration", **fields):
-    return {"kind": kind, "nodeRegistration": fields}
-
-
-def api_server(**fields):
-    return {"kind": "ClusterConfiguration", "apiServer": fields}
-
-
-def settings_of(folder, text):
-    return settings.from_config(read(folder, text)[0], "shop", folder)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from minik8s.cluster.planning.config import podnetwork
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route
-from tests.cluster.planning.config.test_loader import read
+from tests.cluster.planning.config.files import read
 
 
 def converted(folder, text, stored=None):

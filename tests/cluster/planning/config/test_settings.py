@@ -12,16 +12,11 @@ from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.planning.config.files import planned
 
 
 def of(**fields: Any) -> dict[str, Any]:
     return settings.from_config(Cluster.model_validate(fields), "shop", Path("/beside"))
-
-
-def planned(found: dict[str, Any], **shape: Any) -> dict[str, tuple[str, ...]]:
-    spec = Spec("shop", nodes=len(found["names"]), settings=found, **shape)
-    spec.ports = spec.preferred_ports()
-    return {process.name: process.flags for process in full_plan(spec, Home("shop", Path("/home"))).processes}
 
 
 def test_configured_flags_are_appended_to_their_component() -> None:

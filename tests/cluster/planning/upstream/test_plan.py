@@ -2,7 +2,6 @@
 
 import json
 import sys
-from pathlib import Path
 
 import pytest
 
@@ -14,8 +13,8 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.controllers import options as controller_options
 from minik8s.proxy import options as proxy_options
+from tests.cluster.planning.upstream.flags import HOME, flags
 
-HOME = Home("demo", Path("/h"))
 ALL = {component: f"/k/{binary}" for component, binary in BINARIES.items()}
 
 
@@ -27,11 +26,6 @@ def spec_of(upstream, nodes=1, **settings):
 
 def processes(upstream, nodes=1, **settings):
     return {process.name: process for process in full_plan(spec_of(upstream, nodes, **settings), HOME).processes}
-
-
-def flags(process):
-    """The value of each flag; the last one wins."""
-    return dict(flag.removeprefix("--").partition("=")[::2] for flag in process.flags)
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from minik8s.kubelet.cri.shim.processes import start_time
 from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network.interface import Plugins
 from tests.kubelet.cri.conftest import Node, own_network
-from tests.kubelet.cri.test_native_sandboxes import CLIENT, SERVER
+from tests.kubelet.cri.streams import CLIENT, SERVER
 from tests.waiting import eventually
 
 __all__ = ["own_network"]
