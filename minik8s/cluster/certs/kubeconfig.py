@@ -179,11 +179,11 @@ def renew(home: Home, content: dict[str, Any]) -> None:
     """
     # In a copy under another name, the original's entries would lead to the original.
     previous_name = _own_cluster(home).get("name", "")
-    before = _credentials(home.own_kubeconfig.read_bytes()) if previous_name else []
+    before = credentials_in(home.own_kubeconfig.read_bytes()) if previous_name else []
     with _editing():
         update(home.kubeconfig, content, "" if previous_name == content["current-context"] else previous_name)
     save(home.kubeconfigs / OWN_KUBECONFIG, content)
-    changed = [(old, new) for old, new in zip(before, _credentials(_encode(content)), strict=False) if old != new]
+    changed = [(old, new) for old, new in zip(before, credentials_in(_encode(content)), strict=False) if old != new]
     for file in _user_files() if changed else ():
         try:
             userfile.substitute(file, changed)
@@ -191,7 +191,7 @@ def renew(home: Home, content: dict[str, Any]) -> None:
             log.warning("%s; to renew its credentials afterwards, run up with --merge-kubeconfig", error)
 
 
-def _credentials(content: bytes) -> list[bytes]:
+def credentials_in(content: bytes) -> list[bytes]:
     """Extract the base64 certificates and key, in order, from a kubeconfig that :func:`save` wrote."""
     return re.findall(rb'-data": "([^"]+)"', content)
 

@@ -1,8 +1,11 @@
-"""The three ways to run a plan, behind :class:`.interface.Provider`. Upstream: kind's ``providers``.
+"""The three ways to run a plan, behind the interfaces of :mod:`.interface`. Upstream: kind's ``providers``.
 
-- :mod:`._supervised`: every component is a process of the supervisor
+- :mod:`._supervisor`: every component is a process of the supervisor
 - :mod:`._kubeadm`: the supervisor runs the kubelets, and they run the rest in pods
 - :mod:`.compose`: every component is a service of ``docker-compose.yml``
 
-:func:`.registry.provider_of` returns a cluster's.
+Each has a ``provider`` and a ``provision`` module. The modules beside them are shared.
+:func:`.registry.provider_of` chooses by the spec's layout.
+
+Running clusters start ``_kubeadm``'s programs and :mod:`._probe` by name, so those names must stay.
 """

@@ -1,4 +1,9 @@
-"""What an operation may ask of the provider that runs a cluster."""
+"""What an operation may ask of the provider that runs a cluster: its life cycle, and a few small interfaces.
+
+Components have the plan's names everywhere: ``etcd-0``, ``apiserver-0``, ``kubelet-node-1``. The caller passes only
+names that the cluster has. A provider records nothing, but asks the kernel or the engine at each call. Methods block
+until they have had their effect, and raise ClusterError with what the user can do.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
@@ -96,13 +101,8 @@ class Foreground(Protocol):
         """Describe the component's exit, once, or return "". Raises ClusterError if the cluster has taken it back."""
 
 
-class Provider(ABC):
-    """Runs the components of one cluster.
-
-    Components have the plan's names everywhere: ``etcd-0``, ``apiserver-0``, ``kubelet-node-1``. The caller passes only
-    names that the cluster has. A provider records nothing, but asks the kernel or the engine at each call. Methods
-    block until they have had their effect, and raise ClusterError with what the user can do.
-    """
+class Handle(ABC):
+    """Names a cluster, and says how to reach it."""
 
     home: Home
 
@@ -119,10 +119,9 @@ class Provider(ABC):
     def start_command(self) -> str:
         return f"mk8s up --name {self.home.name}"
 
-    @property
-    def limitations(self) -> str:
-        """What this cluster lacks on this host; empty if nothing."""
-        return ""
+    @abstractmethod
+    def is_running(self) -> bool:
+        """Return whether any process of the cluster is alive."""
 
     def require_running(self) -> None:
         if not self.is_running():
@@ -132,7 +131,9 @@ class Provider(ABC):
         """Run ``work`` where the components' addresses can be reached. That may be in a fork."""
         return work()
 
-    # -- the cluster; the caller holds its lock --
+
+class Lifecycle(Handle):
+    """Starts, upgrades and stops the cluster. The caller holds its lock."""
 
     @abstractmethod
     def preflight(self, startup: Startup) -> None:
@@ -142,35 +143,23 @@ class Provider(ABC):
     def starting(self, startup: Startup) -> AbstractContextManager[None]:
         """Give the cluster its addresses and store its spec. After the block, start the components that are missing."""
 
-    async def install_addons(self, client: "Client", progress: Progress) -> None:  # noqa: B027
+    async def install_addons(self, client: "Client", progress: Progress) -> None:
         """Create the objects of the components that run in pods, if any. Called once the API server answers."""
 
-    async def await_addons(  # noqa: B027
+    async def await_addons(
         self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
     ) -> None:
         """Wait for those pods. Each must have started since ``began``, unless its kubelet is in ``alive``."""
 
-    def distribute_credentials(self) -> None:  # noqa: B027
-        """Copy renewed certificates to the components that cannot read them in ``home``."""
-
-    def start_containers(self) -> None:  # noqa: B027
+    def start_containers(self) -> None:
         """Start the stopped containers as they are, and wait for them. Only for a provider whose data is elsewhere."""
 
-    def repair_advice(self) -> str:
-        """Return the lines that end the error of a failed resume, if the cluster must run on to be repaired."""
-        return ""
+    def distribute_credentials(self) -> None:
+        """Copy renewed certificates to the components that cannot read them in ``home``."""
 
-    def editable_flags(self, component: str) -> list[str]:
-        """Return the arguments that the user may have given a component, in the place of :meth:`flag_advice`."""
-        return [flag for flags in self.spec.settings.get("flags", {}).values() for flag in flags]
-
-    def flag_advice(self, component: str) -> str:
-        """Say where the user corrects a component's flags."""
-        return f"if a flag is wrong, correct it in the cluster's file, and run: {self.start_command} --config FILE"
-
-    def disk_problem(self) -> str:
-        """Return a sentence that names the disk and the remedy if the cluster's data have no room, else ""."""
-        return disk.problem(self.home)
+    @abstractmethod
+    def upgrade(self, progress: Progress, timeout: float) -> None:
+        """Replace each component with this version's, one at a time. Each has ``timeout`` seconds to become healthy."""
 
     @abstractmethod
     def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
@@ -179,11 +168,9 @@ class Provider(ABC):
         Without a ``grace_period``, the kubelets need not be told. ``purge`` also frees what the cluster has elsewhere.
         """
 
-    # -- components --
 
-    @abstractmethod
-    def is_running(self) -> bool:
-        """Return whether any process of the cluster is alive."""
+class Components(Handle):
+    """Observes the components, and takes some out of service for a while."""
 
     @abstractmethod
     def states(self) -> dict[str, str]:
@@ -201,14 +188,6 @@ class Provider(ABC):
         """
 
     @abstractmethod
-    def signal(self, component: str, number: int) -> int:
-        """Signal a component, and return its pid. If it exits, its :meth:`restarter` starts it."""
-
-    @abstractmethod
-    def restarter(self, component: str) -> str:
-        """Name what restarts a component, such as ``the supervisor``."""
-
-    @abstractmethod
     def stopped(self, components: list[str]) -> AbstractContextManager[bool]:
         """Keep components stopped during a block, which gets whether the cluster runs. If so, start them after it."""
 
@@ -216,19 +195,9 @@ class Provider(ABC):
     def foreground(self, component: str, debug_port: int) -> AbstractContextManager[Foreground]:
         """Lend us a component during a block. No pause may kill it. debugpy listens on ``debug_port``, unless 0."""
 
-    @abstractmethod
-    def upgrade(self, progress: Progress, timeout: float) -> None:
-        """Replace each component with this version's, one at a time. Each has ``timeout`` seconds to become healthy."""
 
-    @abstractmethod
-    def logged(self) -> list[str]:
-        """List the components that have a log, running or not."""
-
-    @abstractmethod
-    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
-        """Yield a log, or its last ``tail`` lines unless that is -1. With ``follow``, go on as it grows."""
-
-    # -- nodes --
+class Nodes(Handle):
+    """Enters and removes nodes. :meth:`Lifecycle.starting` adds them."""
 
     @abstractmethod
     def require_resizable(self) -> None:
@@ -247,12 +216,24 @@ class Provider(ABC):
         """Remove a drained node's components, pods, network, files and credentials."""
 
     @abstractmethod
-    def reboot(self, node: str) -> None:
-        """Kill a node's components and containers, and have the former restarted."""
-
-    @abstractmethod
     def enter(self, node: str, command: list[str]) -> int:
         """Run a command, by default a shell, on a node with our streams. Return its exit code, or become it."""
+
+
+class Faults(Handle):
+    """Injects faults into components and nodes."""
+
+    @abstractmethod
+    def signal(self, component: str, number: int) -> int:
+        """Signal a component, and return its pid. If it exits, its :meth:`restarter` starts it."""
+
+    @abstractmethod
+    def restarter(self, component: str) -> str:
+        """Name what restarts a component, such as ``the supervisor``."""
+
+    @abstractmethod
+    def reboot(self, node: str) -> None:
+        """Kill a node's components and containers, and have the former restarted."""
 
     @abstractmethod
     def set_connected(self, node: str, *, connected: bool) -> bool:
@@ -262,11 +243,29 @@ class Provider(ABC):
     def partitioned(self) -> list[str]:
         """List the nodes that are cut off."""
 
+
+class Logs(Handle):
+    """Reads the components' logs."""
+
+    @abstractmethod
+    def logged(self) -> list[str]:
+        """List the components that have a log, running or not."""
+
+    @abstractmethod
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        """Yield a log, or its last ``tail`` lines unless that is -1. With ``follow``, go on as it grows."""
+
+
+class Images(Handle):
+    """Finds images that the nodes have without loading."""
+
     def has_image(self, name: str) -> bool:
         """Return whether the provider's own Docker engine, if it has one, has an image."""
         return False
 
-    # -- data --
+
+class Data(Handle):
+    """Reaches the store and the keys, which may be in a container's volumes."""
 
     @property
     def is_beside_data(self) -> bool:
@@ -283,3 +282,32 @@ class Provider(ABC):
     @abstractmethod
     def members(self) -> dict[str, Member]:
         """Return the store's members by component; none for an external etcd. They are valid only beside the data."""
+
+
+class Advice(Handle):
+    """Explains what the cluster lacks, and where the user repairs it."""
+
+    @property
+    def limitations(self) -> str:
+        """What this cluster lacks on this host; empty if nothing."""
+        return ""
+
+    def repair_advice(self) -> str:
+        """Return the lines that end the error of a failed resume, if the cluster must run on to be repaired."""
+        return ""
+
+    def editable_flags(self, component: str) -> list[str]:
+        """Return the arguments that the user may have given a component, in the place of :meth:`flag_advice`."""
+        return [flag for flags in self.spec.settings.get("flags", {}).values() for flag in flags]
+
+    def flag_advice(self, component: str) -> str:
+        """Say where the user corrects a component's flags."""
+        return f"if a flag is wrong, correct it in the cluster's file, and run: {self.start_command} --config FILE"
+
+    def disk_problem(self) -> str:
+        """Return a sentence that names the disk and the remedy if the cluster's data have no room, else ""."""
+        return disk.problem(self.home)
+
+
+class Provider(Lifecycle, Components, Nodes, Faults, Logs, Images, Data, Advice):
+    """Runs one cluster. A function that needs only one of these interfaces asks for that one."""

@@ -1,7 +1,7 @@
 """Selects a cluster's provider, and imports no other."""
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.providers._supervised import SupervisedProvider
+from minik8s.cluster.providers._supervisor.provider import SupervisedProvider
 from minik8s.cluster.providers.interface import Member, Provider
 from minik8s.cluster.state import inventory, selection
 from minik8s.cluster.state.home import Home

@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.cli.local import componentlogs
 from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
-from minik8s.cluster.providers import _logfile
+from minik8s.cluster.providers._supervisor import logfile
 
 
 async def find(session: Any, options: Any) -> Path | None:
@@ -19,4 +19,4 @@ async def find(session: Any, options: Any) -> Path | None:
 
 
 def show(log: Path, *, tail: int, follow: bool) -> None:
-    componentlogs._write(_logfile.read(log, tail=tail, follow=follow))
+    componentlogs._write(logfile.read(log, tail=tail, follow=follow))

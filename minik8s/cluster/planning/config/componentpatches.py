@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.apimachinery.patch import json_merge
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config._patching import FIELD
-from minik8s.cluster.planning.config.kubeadm import _set_default_flags
+from minik8s.cluster.planning.config.kubeadm import set_default_flags
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.componentbase.upstream import Setting, Unsupported, fields
 
@@ -28,7 +28,7 @@ _KUBEADM_VALUES = {
 def apply(config: Cluster, notes: list[str], upstream: Collection[str]) -> None:
     """Add the patches' flags to ``config``, except for the components that are ``upstream``'s on some node."""
     for kind, component in _COMPONENTS.items():
-        patches = [patch for patch in config._component_patches if patch["kind"] == kind]
+        patches = [patch for patch in config.component_patches if patch["kind"] == kind]
         if not patches:
             continue
         if component in upstream:
@@ -43,7 +43,7 @@ def apply(config: Cluster, notes: list[str], upstream: Collection[str]) -> None:
             config.networking.kubeProxyMode = "nftables"
         elif mode != "iptables":
             notes.append(f"{FIELD}: mode of {kind} has no effect: Services are forwarded by iptables or nftables")
-        _set_default_flags(config, config.flags, component, flags, notes)
+        set_default_flags(config, config.flags, component, flags, notes)
 
 
 def check_droppable(setting: Setting, name: str, value: str, notes: list[str]) -> None:

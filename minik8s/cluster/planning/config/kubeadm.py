@@ -100,7 +100,7 @@ def _note_unread(section: dict[str, Any], known: set[str], name: str, notes: lis
         notes.append(f"{FIELD}: {', '.join(unread)} of {name} has no effect")
 
 
-def _set_default_flags(config: Cluster, flags: Any, component: str, values: dict[str, str], notes: list[str]) -> None:
+def set_default_flags(config: Cluster, flags: Any, component: str, values: dict[str, str], notes: list[str]) -> None:
     """Set flags from a kubeadm patch, except those that the configuration has set."""
     for flag, value in values.items():
         if flag not in flags.setdefault(component, {}):
@@ -113,7 +113,7 @@ def _set_default_flags(config: Cluster, flags: Any, component: str, values: dict
 def _apply_cluster_documents(documents: dict[str, Document], first: Node, config: Cluster, notes: list[str]) -> None:
     for kind in ("KubeletConfiguration", "KubeProxyConfiguration"):
         if documents[kind].changes:
-            config._component_patches.append({"kind": kind} | documents[kind].changes)
+            config.component_patches.append({"kind": kind} | documents[kind].changes)
     changes = documents["ClusterConfiguration"].changes
     mounts = {mount.containerPath: mount.hostPath for mount in first.extraMounts}
     for name, component in _COMPONENTS.items():
@@ -123,7 +123,7 @@ def _apply_cluster_documents(documents: dict[str, Document], first: Node, config
         volumes = {str(item.get("mountPath")): str(item.get("hostPath")) for item in section.get("extraVolumes", ())}
         arguments = _arguments(section.get("extraArgs", {}))
         values = {flag: _outer_path(_outer_path(value, volumes), mounts) for flag, value in arguments.items()}
-        _set_default_flags(config, config.flags, component, _without_restated(component, values), notes)
+        set_default_flags(config, config.flags, component, _without_restated(component, values), notes)
     _apply_networking(changes.get("networking", {}), config, notes)
     _note_unread(changes, {"networking", *_COMPONENTS}, "ClusterConfiguration", notes)
 
@@ -150,7 +150,7 @@ def _apply_node_document(kind: str, document: Document, node: Node, config: Clus
         node.taints = [*node.taints, *(taint for taint in added if taint not in node.taints)]
     arguments = _arguments(registration.get("kubeletExtraArgs", {}))
     arguments.pop("node-labels", None)
-    _set_default_flags(config, node.flags, "kubelet", _without_restated("kubelet", arguments), notes)
+    set_default_flags(config, node.flags, "kubelet", _without_restated("kubelet", arguments), notes)
 
 
 def _replace_labels(node: Node, node_labels: str, notes: list[str]) -> None:

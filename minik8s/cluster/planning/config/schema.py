@@ -126,6 +126,10 @@ class PortMapping(_Model):
 
     _has_host_port: bool = PrivateAttr(default=True)
 
+    @property
+    def has_host_port(self) -> bool:
+        return self._has_host_port
+
     @model_validator(mode="after")
     def _same_port(self) -> Self:
         self._has_host_port = bool(self.hostPort)
@@ -290,7 +294,7 @@ class Cluster(_Model):
         """In a file with kind's ``apiVersion``, an omitted hostPort is a free port instead of the containerPort."""
         for node in self.nodes or []:
             for mapping in node.extraPortMappings:
-                if self.apiVersion and not mapping._has_host_port:
+                if self.apiVersion and not mapping.has_host_port:
                     mapping.hostPort = -1
         return self
 
@@ -314,3 +318,8 @@ class Cluster(_Model):
     def foreign(self) -> set[str]:
         """The flags that came from kubeadm patches, which our components need not support."""
         return self._foreign
+
+    @property
+    def component_patches(self) -> list[dict[str, Any]]:
+        """What the kubeadm patches change in the kubelet's and the proxy's configuration."""
+        return self._component_patches

@@ -4,7 +4,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._supervised import SupervisedProvider
+from minik8s.cluster.providers._supervisor.provider import SupervisedProvider
 
 if TYPE_CHECKING:
     from minik8s.cluster.deadline import Deadline
@@ -27,8 +27,8 @@ class AddonPodsProvider(SupervisedProvider):
     def upgrade(self, progress: Progress, timeout: float) -> None:
         from minik8s.cluster.providers._kubeadm import addons
 
-        self._upgrade_components(progress, timeout)
+        self.upgrade_components(progress, timeout)
         asyncio.run(addons.restart(self.spec, self.home, progress))
 
-    def _upgrade_components(self, progress: Progress, timeout: float) -> None:
+    def upgrade_components(self, progress: Progress, timeout: float) -> None:
         super().upgrade(progress, timeout)

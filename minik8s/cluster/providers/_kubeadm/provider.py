@@ -23,10 +23,11 @@ from minik8s.cluster.planning.kubeadm import control_plane
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _logfile, _nsenter, _probe, _processtable, _rollout
+from minik8s.cluster.providers import _probe, _rollout
 from minik8s.cluster.providers._kubeadm import checks, programs, staticpods
 from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
 from minik8s.cluster.providers._kubeadm.foreground import static_pod
+from minik8s.cluster.providers._supervisor import logfile, nsenter, processtable
 from minik8s.cluster.providers.interface import DOWN, Foreground, Member, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
@@ -46,71 +47,58 @@ class _Pod(NamedTuple):
 
 
 class KubeadmProvider(AddonPodsProvider):
+    # -- Lifecycle --
+
     def preflight(self, startup: Startup) -> None:
         checks.check(self.spec, startup.stored, startup.netns_error, is_running=self.is_running())
         super().preflight(startup)
 
-    def _provision_nodes(self, startup: Startup) -> None:
-        from minik8s.cluster.providers._kubeadm import provisioning
+    def provision_nodes(self, startup: Startup) -> None:
+        from minik8s.cluster.providers._kubeadm import provision
 
-        provisioning.provision(self.spec, self.home, startup.progress)
+        provision.provision(self.spec, self.home, startup.progress)
 
     def distribute_credentials(self) -> None:
-        from minik8s.cluster.providers._kubeadm import provisioning
+        from minik8s.cluster.providers._kubeadm import provision
 
-        provisioning.refresh(self.spec, self.home)
+        provision.refresh(self.spec, self.home)
         if (self.home.run / credentials.OUTDATED).exists():  # the supervisor replaces only its own processes
-            for name, record in self._records().items():
+            for name, record in self.records().items():
                 if name in _STATIC_PODS:
                     record.kill(signal.SIGTERM)
 
-    def repair_advice(self) -> str:
-        """Only a running node has a shell, from which to undo the change that keeps it from starting."""
-        return checks.advice(self.spec)
+    def upgrade_components(self, progress: Progress, timeout: float) -> None:
+        installation = programs.find(self.spec)
+        sources = [mount.source for mount in installation.mounts]
+        for node in self.spec.node_names:
+            try:
+                filesystem.refurnish(self.spec.namespace(node), sources, partial(programs.install, installation))
+            except OSError as error:
+                raise ClusterError(f"cannot install this version on {node} ({error}): use mk8s down and up") from None
+        super().upgrade_components(progress, timeout)
+        for name in self._pods():
+            previous = self.signal(name, signal.SIGTERM) if name in self.records() else 0
+            probe = partial(asyncio.to_thread, self._health_of_successor, name, previous)
+            asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
+            progress.done(f"{name} runs {selection.program_of(self.spec, name) or BUILD}")
 
-    def editable_flags(self, component: str) -> list[str]:
-        if component not in _STATIC_PODS:
-            return super().editable_flags(component)
-        node_files = filesystem.directory_of(self.home, control_plane(self.spec))
-        return staticpods.arguments(node_files, _STATIC_PODS[component])
+    def _health_of_successor(self, name: str, previous: int) -> str:
+        record = self.records().get(name)
+        return _probe.health(record.pid, self._readyz(name)) if record and record.pid != previous else "down"
 
-    def flag_advice(self, component: str) -> str:
-        if component not in _STATIC_PODS:
-            return super().flag_advice(component)
-        manifest = f"/etc/kubernetes/manifests/{_STATIC_PODS[component]}.yaml"
-        shell = f"mk8s node shell {control_plane(self.spec)} --name {self.home.name}"
-        return f"if a flag is wrong, correct it in {manifest}, from: {shell}"
-
-    def _shutdown_order(self) -> list[list[str]]:
+    def shutdown_order(self) -> list[list[str]]:
         """Pods may need the control plane until they have stopped."""
         last = control_plane(self.spec)
         return [[node for node in self.spec.node_names if node != last], [last]]
 
-    def require_removable(self, node: str) -> None:
-        if node == control_plane(self.spec):
-            raise ClusterError(f"{node} runs the control plane and holds the store, so it cannot be removed")
+    # -- Components --
 
-    def _pods(self) -> dict[str, _Pod]:
-        """Return the components that run in pods, in start order."""
-        pods = {name: _Pod(control_plane(self.spec), program) for name, program in _STATIC_PODS.items()}
-        if not self.spec.rootless:
-            pods |= {f"proxy-{node}": _Pod(node, "kube-proxy") for node in self.spec.node_names}
-        return pods
+    def states(self) -> dict[str, str]:
+        states = super().states()
+        return dict.fromkeys(self.start_counts(), DOWN) | states if self.is_running() else states
 
-    def _namespaces(self, node: str) -> dict[str, str]:
-        """Return a node's namespaces by kind. They need no kubelet."""
-        name = self.spec.namespace(node)
-        pins = {"net": f"{NETNS}/{name}", "mnt": f"{MOUNT_NAMESPACES}/{name}"}
-        if not self.spec.rootless:
-            return pins
-        supervisor = pidfile.running(self.home, "supervisor")  # a rootless cluster has a /run of its own
-        if supervisor is None:
-            raise ClusterError(f"cluster {self.home.name} does not run: {self.start_command}")
-        process = f"/proc/{supervisor.pid}"
-        return {"user": f"{process}/ns/user", **{kind: f"{process}/root{path}" for kind, path in pins.items()}}
-
-    def _records(self) -> dict[str, pidfile.Record]:
-        records = super()._records()
+    def records(self) -> dict[str, pidfile.Record]:
+        records = super().records()
         for pid, program in _node_programs() if self.is_running() else ():
             for name, pod in self._pods().items():
                 with contextlib.suppress(OSError, ClusterError):  # it has exited, or is another user's
@@ -119,32 +107,37 @@ class KubeadmProvider(AddonPodsProvider):
                         records.setdefault(name, pidfile.Record(pid, pidfile.start_time(pid)))
         return records
 
-    def states(self) -> dict[str, str]:
-        states = super().states()
-        return dict.fromkeys(self.start_counts(), DOWN) | states if self.is_running() else states
+    def _pods(self) -> dict[str, _Pod]:
+        """Return the components that run in pods, in start order."""
+        pods = {name: _Pod(control_plane(self.spec), program) for name, program in _STATIC_PODS.items()}
+        if not self.spec.rootless:
+            pods |= {f"proxy-{node}": _Pod(node, "kube-proxy") for node in self.spec.node_names}
+        return pods
 
     def start_counts(self) -> dict[str, int]:
         """A container's log is named by the number of its restarts."""
         return {name: int(log.stem) + 1 for name, pod in self._pods().items() if (log := self._pod_log(pod))}
 
     async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
-        records = self._records()
+        records = self.records()
 
         async def probe(name: str, pod: _Pod) -> Row:
             address = f"{pod.node}:{urlsplit(self._readyz(name)).port}"
             log = self._pod_log(pod)
             restarts = int(log.stem) if log else 0
             if not (record := records.get(name)):
-                return replace(_processtable.down_row(name, address, {}), restarts=restarts)
+                return replace(processtable.down_row(name, address, {}), restarts=restarts)
             record.restarts = restarts
             health = silent.get(name) or await asyncio.to_thread(_probe.health, record.pid, self._readyz(name))
-            return _processtable.row(name, record, address, health)
+            return processtable.row(name, record, address, health)
 
         in_pods = await asyncio.gather(*(probe(name, pod) for name, pod in self._pods().items()))
         return await super().health(silent, problems) + in_pods
 
-    def restarter(self, component: str) -> str:
-        return "its kubelet" if component in self._pods() else super().restarter(component)
+    def _readyz(self, component: str) -> str:
+        url = STANDARD_READYZ[component.partition("-")[0]]
+        lacks_readyz = component in ("scheduler", "controllers") and selection.program_of(self.spec, component)
+        return url.replace("/readyz", "/healthz") if lacks_readyz else url
 
     @contextlib.contextmanager
     def stopped(self, components: list[str]) -> Iterator[bool]:
@@ -166,26 +159,45 @@ class KubeadmProvider(AddonPodsProvider):
         if debug_port and self.spec.rootless:
             raise ClusterError("an editor cannot reach a rootless node: leave out --debug-port for pdb")
         address = f"{self.spec.node_address(pod.node)}:{debug_port}" if debug_port else ""
-        return static_pod(self.home, pod.node, pod.program, self._records().get(component), address)
+        return static_pod(self.home, pod.node, pod.program, self.records().get(component), address)
 
-    def _upgrade_components(self, progress: Progress, timeout: float) -> None:
-        installation = programs.find(self.spec)
-        sources = [mount.source for mount in installation.mounts]
-        for node in self.spec.node_names:
-            try:
-                filesystem.refurnish(self.spec.namespace(node), sources, partial(programs.install, installation))
-            except OSError as error:
-                raise ClusterError(f"cannot install this version on {node} ({error}): use mk8s down and up") from None
-        super()._upgrade_components(progress, timeout)
-        for name in self._pods():
-            previous = self.signal(name, signal.SIGTERM) if name in self._records() else 0
-            probe = partial(asyncio.to_thread, self._health_of_successor, name, previous)
-            asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
-            progress.done(f"{name} runs {selection.program_of(self.spec, name) or BUILD}")
+    # -- Nodes --
 
-    def _health_of_successor(self, name: str, previous: int) -> str:
-        record = self._records().get(name)
-        return _probe.health(record.pid, self._readyz(name)) if record and record.pid != previous else "down"
+    def require_removable(self, node: str) -> None:
+        if node == control_plane(self.spec):
+            raise ClusterError(f"{node} runs the control plane and holds the store, so it cannot be removed")
+
+    def enter(self, node: str, command: list[str]) -> int:
+        return nsenter.run(self.spec, self.home, node, command, self._namespaces(node))
+
+    def _namespaces(self, node: str) -> dict[str, str]:
+        """Return a node's namespaces by kind. They need no kubelet."""
+        name = self.spec.namespace(node)
+        pins = {"net": f"{NETNS}/{name}", "mnt": f"{MOUNT_NAMESPACES}/{name}"}
+        if not self.spec.rootless:
+            return pins
+        supervisor = pidfile.running(self.home, "supervisor")  # a rootless cluster has a /run of its own
+        if supervisor is None:
+            raise ClusterError(f"cluster {self.home.name} does not run: {self.start_command}")
+        process = f"/proc/{supervisor.pid}"
+        return {"user": f"{process}/ns/user", **{kind: f"{process}/root{path}" for kind, path in pins.items()}}
+
+    # -- Faults --
+
+    def restarter(self, component: str) -> str:
+        return "its kubelet" if component in self._pods() else super().restarter(component)
+
+    # -- Logs --
+
+    def logged(self) -> list[str]:
+        return sorted([*super().logged(), *(name for name, pod in self._pods().items() if self._pod_log(pod))])
+
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        pod = self._pods().get(component)
+        if pod and (log := self._pod_log(pod)):
+            # In CRI's format, a time, a stream and a tag precede each line.
+            return (line.split(b" ", 3)[-1] for line in logfile.read(log, tail=tail, follow=follow))
+        return super().log(component, tail=tail, follow=follow)
 
     def _pod_log(self, pod: _Pod) -> Path | None:
         logs = self.home.node(pod.node).glob(f"logs/pods/kube-system_{pod.program}-*/{pod.program}/[0-9]*.log")
@@ -195,18 +207,7 @@ class KubeadmProvider(AddonPodsProvider):
         except FileNotFoundError:  # the kubelet has just removed one
             return self._pod_log(pod)
 
-    def logged(self) -> list[str]:
-        return sorted([*super().logged(), *(name for name, pod in self._pods().items() if self._pod_log(pod))])
-
-    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
-        pod = self._pods().get(component)
-        if pod and (log := self._pod_log(pod)):
-            # In CRI's format, a time, a stream and a tag precede each line.
-            return (line.split(b" ", 3)[-1] for line in _logfile.read(log, tail=tail, follow=follow))
-        return super().log(component, tail=tail, follow=follow)
-
-    def enter(self, node: str, command: list[str]) -> int:
-        return _nsenter.run(self.spec, self.home, node, command, self._namespaces(node))
+    # -- Data --
 
     def members(self) -> dict[str, Member]:
         node = control_plane(self.spec)
@@ -216,10 +217,24 @@ class KubeadmProvider(AddonPodsProvider):
         directory = staticpods.store_directory(filesystem.directory_of(self.home, node))
         return {"etcd-0": Member(node, client_url, f"https://{address}:2380", directory)}
 
-    def _readyz(self, component: str) -> str:
-        url = STANDARD_READYZ[component.partition("-")[0]]
-        lacks_readyz = component in ("scheduler", "controllers") and selection.program_of(self.spec, component)
-        return url.replace("/readyz", "/healthz") if lacks_readyz else url
+    # -- Advice --
+
+    def repair_advice(self) -> str:
+        """Only a running node has a shell, from which to undo the change that keeps it from starting."""
+        return checks.advice(self.spec)
+
+    def editable_flags(self, component: str) -> list[str]:
+        if component not in _STATIC_PODS:
+            return super().editable_flags(component)
+        node_files = filesystem.directory_of(self.home, control_plane(self.spec))
+        return staticpods.arguments(node_files, _STATIC_PODS[component])
+
+    def flag_advice(self, component: str) -> str:
+        if component not in _STATIC_PODS:
+            return super().flag_advice(component)
+        manifest = f"/etc/kubernetes/manifests/{_STATIC_PODS[component]}.yaml"
+        shell = f"mk8s node shell {control_plane(self.spec)} --name {self.home.name}"
+        return f"if a flag is wrong, correct it in {manifest}, from: {shell}"
 
 
 def _node_programs() -> Iterator[tuple[int, str]]:

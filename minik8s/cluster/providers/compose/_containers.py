@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 ENGINE = "unix:///var/run/docker.sock"
-_PROJECT = "com.docker.compose.project"
+PROJECT = "com.docker.compose.project"
 SERVICE = "com.docker.compose.service"
 #: Only services have this label. The two above are also on the image.
 ONE_OFF = "com.docker.compose.oneoff"
@@ -57,7 +57,7 @@ def host_path(api: Any, folder: str) -> str:
 
 def services(api: Any, own: dict[str, Any]) -> list[dict[str, Any]]:
     """List the containers of all services in the Compose project of the inspected container ``own``."""
-    labels = [f"{_PROJECT}={own['Config']['Labels'][_PROJECT]}", f"{ONE_OFF}=False"]
+    labels = [f"{PROJECT}={own['Config']['Labels'][PROJECT]}", f"{ONE_OFF}=False"]
     chosen: dict[str, dict[str, Any]] = {}
     for entry in api.containers(all=True, filters={"label": labels}):
         service = entry["Labels"][SERVICE]
@@ -74,7 +74,7 @@ def inspect_services(api: Any, project: str) -> dict[str, dict[str, Any]]:
     """
     from docker.errors import APIError
 
-    filters = {"label": [f"{_PROJECT}={project}", f"{ONE_OFF}=False"]}
+    filters = {"label": [f"{PROJECT}={project}", f"{ONE_OFF}=False"]}
     containers = []
     expiry, known = _lists.pop(project, (0.0, []))
     if time.monotonic() < expiry:
@@ -96,7 +96,7 @@ def run_once(api: Any, image: str, command: list[str], host_config: dict[str, An
     config = {
         "Image": image,
         "Cmd": command,
-        "Labels": {_PROJECT: "", SERVICE: ""},
+        "Labels": {PROJECT: "", SERVICE: ""},
         "HostConfig": {**host_config, "NetworkMode": "none"},
     }
     container = api.create_container_from_config(config)["Id"]

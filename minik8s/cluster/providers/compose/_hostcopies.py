@@ -61,7 +61,7 @@ def _recorded(project: Path) -> dict[str, list[str]]:
 
 
 def _credentials(file: Path) -> list[str]:
-    return [encoded.decode() for encoded in kubeconfig._credentials(file.read_bytes())]
+    return [encoded.decode() for encoded in kubeconfig.credentials_in(file.read_bytes())]
 
 
 def _replace_credentials(project: Path, issued: Path, file: Path) -> None:

@@ -102,7 +102,7 @@ class RouteController:
         with _containers.engine(_containers.EXIT_TIMEOUT) as api:
             own = api.inspect_container(socket.gethostname())
             network = own["HostConfig"]["NetworkMode"]
-            services = _containers.inspect_services(api, own["Config"]["Labels"][_containers._PROJECT])
+            services = _containers.inspect_services(api, own["Config"]["Labels"][_containers.PROJECT])
             members = [_member(container, network) for container in services.values()]
             next_hops = {
                 pod_cidrs[node]: IPv4Address(member.address)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.providers.compose._containers import _PROJECT, ONE_OFF, SERVICE, inspect_services
+from minik8s.cluster.providers.compose._containers import ONE_OFF, PROJECT, SERVICE, inspect_services
 from minik8s.cluster.state import selection
 from minik8s.componentbase.host import programs
 
@@ -86,7 +86,7 @@ class Project:
         """The project's name; empty for a clone that has no containers."""
         if self._variables:
             return self._variables["COMPOSE_PROJECT_NAME"]
-        return self._admin_labels().get(_PROJECT, "")
+        return self._admin_labels().get(PROJECT, "")
 
     def _admin_labels(self) -> dict[str, str]:
         with self.engine() as api:
@@ -95,8 +95,8 @@ class Project:
             admins = api.containers(all=True, filters={"label": [f"{SERVICE}=admin", f"{ONE_OFF}=False"]})
         projects = {}
         for labels in (admin["Labels"] for admin in admins):
-            if Path(labels.get(f"{_PROJECT}.working_dir", "/")).resolve() == self.directory.resolve():
-                projects[labels[_PROJECT]] = dict(labels)
+            if Path(labels.get(f"{PROJECT}.working_dir", "/")).resolve() == self.directory.resolve():
+                projects[labels[PROJECT]] = dict(labels)
         if chosen := os.environ.get("COMPOSE_PROJECT_NAME"):
             return projects.get(chosen, {})
         if len(projects) > 1:
@@ -111,7 +111,7 @@ class Project:
     def unready(self) -> list[str]:
         """Return the services that are being restarted, or whose health check has not passed."""
         conditions = ({"health": ["starting", "unhealthy"]}, {"status": "restarting"})
-        labels = {"label": [f"{_PROJECT}={self.name}", f"{ONE_OFF}=False"]}
+        labels = {"label": [f"{PROJECT}={self.name}", f"{ONE_OFF}=False"]}
         with self.engine() as api:
             listed = [entry for condition in conditions for entry in api.containers(filters=labels | condition)]
         return sorted({entry["Labels"][SERVICE] for entry in listed})
@@ -163,7 +163,7 @@ class Project:
         newest = max(containers.values(), key=lambda container: container["Created"])
         return {
             "COMPOSE_PROJECT_NAME": self.name,
-            "COMPOSE_FILE": newest["Config"]["Labels"][f"{_PROJECT}.config_files"].replace(",", ":"),
+            "COMPOSE_FILE": newest["Config"]["Labels"][f"{PROJECT}.config_files"].replace(",", ":"),
             "MK8S_DOCKER_SOCKET": engine_socket(admin),
             "MK8S_IMAGE": admin["Config"]["Image"],
             **{name: match[1] for name, match in matches.items() if match},

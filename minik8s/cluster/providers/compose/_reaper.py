@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster.providers.compose import _shutdown
-from minik8s.cluster.providers.compose._containers import _PROJECT, ONE_OFF, SERVICE, engine, host_path, lock_node
+from minik8s.cluster.providers.compose._containers import ONE_OFF, PROJECT, SERVICE, engine, host_path, lock_node
 from minik8s.cluster.providers.compose._kubeconfig import remove_kubeconfig
 from minik8s.componentbase import wait
 
@@ -35,7 +35,7 @@ def start(options: argparse.Namespace) -> None:
     """Start a reaper with the files and rights of ``admin``, which must hold the lock. Raises OSError."""
     with engine() as api:
         admin = api.inspect_container(socket.gethostname())
-        project = admin["Config"]["Labels"][_PROJECT]
+        project = admin["Config"]["Labels"][PROJECT]
         flags = [f"--{name}={getattr(options, name)}" for name in ("kubeconfig", "beside", "pods")]
         flags += [f"--project={project}", f"--network={admin['HostConfig']['NetworkMode']}"]
         script = 'flock "$0/admin.lock" true; exec python -m minik8s.cluster.composed reap "$@"'
@@ -44,7 +44,7 @@ def start(options: argparse.Namespace) -> None:
             "Image": admin["Config"]["Image"],
             "Cmd": ["sh", "-c", script, str(options.pods), *flags],
             "Env": admin["Config"]["Env"],
-            "Labels": {_REAPER: project, _PROJECT: "", SERVICE: ""},
+            "Labels": {_REAPER: project, PROJECT: "", SERVICE: ""},
             "HostConfig": host_config | {"Binds": _binds(admin), "NetworkMode": "none", "AutoRemove": True},
         }
         _remove_labelled(api, f"{_REAPER}={project}")
@@ -66,7 +66,7 @@ def dismiss() -> None:
     """If ``admin`` is the last to stop, remove its reaper, and the relays of a ``cloud`` that was killed."""
     with engine() as api:
         admin = api.inspect_container(socket.gethostname())
-        project = admin["Config"]["Labels"][_PROJECT]
+        project = admin["Config"]["Labels"][PROJECT]
         if _engine_users(api, project).keys() == {"admin"}:
             _remove_labelled(api, f"{_RELAY}={admin['HostConfig']['NetworkMode']}")
             _remove_labelled(api, f"{_REAPER}={project}")
@@ -106,7 +106,7 @@ def _has_stopped(api: Any, container_id: str) -> bool:
 
 def _engine_users(api: Any, project: str) -> dict[str, str]:
     """Map the services that create containers to their IDs, if they run, are paused or are about to restart."""
-    listed = api.containers(filters={"label": [f"{_PROJECT}={project}", f"{ONE_OFF}=False"]})
+    listed = api.containers(filters={"label": [f"{PROJECT}={project}", f"{ONE_OFF}=False"]})
     return {
         entry["Labels"][SERVICE]: entry["Id"]
         for entry in listed

@@ -95,7 +95,21 @@ class ComposeProvider(Provider):
     def start_command(self) -> str:
         return "docker compose up -d" if self.is_clone else super().start_command
 
-    # -- the cluster --
+    def is_running(self) -> bool:
+        return any(state != DOWN for state in self.states().values())
+
+    def answers_at(self, address: str, port: int) -> bool:
+        """Return whether a running container on the cluster's network has this address, or publishes the port there."""
+        with self.project.engine() as api:
+            containers = api.containers(filters={"network": f"{self.project.name}_cluster"})
+        for container in containers:
+            published = [(entry.get("IP"), entry.get("PublicPort")) for entry in container["Ports"] or ()]
+            addresses = [entry["IPAddress"] for entry in container["NetworkSettings"]["Networks"].values()]
+            if (address, port) in published or address in addresses:
+                return True
+        return False
+
+    # -- Lifecycle --
 
     def preflight(self, startup: Startup) -> None:
         if not self.is_clone:  # whose admin container can still write a new node into the files
@@ -144,6 +158,13 @@ class ComposeProvider(Provider):
         reason = b"".join(self.log("admin", tail=1)).decode(errors="replace").strip()
         raise ClusterError(f"not ready after {timeout:g} s: {', '.join(unready)}\n{reason}".strip())
 
+    def provision(self, options: UpOptions, progress: Progress) -> None:
+        """Give a stopped cluster its directory, ports, image and files."""
+        inventory.record(self.home)
+        inventory.record_location(self.home)
+        provision.choose_ports(options, self.home, self.spec)
+        self.install(progress)
+
     def start_containers(self) -> None:
         self.project.compose("up", "--detach", "--no-recreate", *self.project.containers())
         if not wait.until(lambda: not self.project.unready(), _START_TIMEOUT, _POLL_SECONDS):
@@ -156,34 +177,39 @@ class ComposeProvider(Provider):
         if self.is_beside_data:
             toolbox.copy_authorities(self.home.pki, toolbox.PKI)
 
-    def repair_advice(self) -> str:
-        if not self.is_running():
-            return ""
-        return f"\nthe containers keep running, so that you can repair them; then run: {self.start_command}"
-
-    def editable_flags(self, component: str) -> list[str]:
-        container = self._components().get(component)
-        return list(container["Args"]) if container else []
-
-    def flag_advice(self, component: str) -> str:
-        directory = "the clone" if self.project.is_inside else self.project.directory
-        return f"if a flag is wrong, correct it in the Compose files in {directory}, and run: docker compose up -d"
-
-    def disk_problem(self) -> str:
-        try:
-            free_kibibytes = int(self._on_host("df", "-Pk", "/pods").split()[-3])
-        except ClusterError:  # admin does not run, which the callers report
-            return super().disk_problem()
-        if free_kibibytes < _FULL_BELOW_KIBIBYTES:
-            return "no space left on the disk of Docker's volumes: free some (docker system df shows what takes it)"
-        return super().disk_problem()
-
-    def provision(self, options: UpOptions, progress: Progress) -> None:
-        """Give a stopped cluster its directory, ports, image and files."""
-        inventory.record(self.home)
-        inventory.record_location(self.home)
-        provision.choose_ports(options, self.home, self.spec)
+    def upgrade(self, progress: Progress, timeout: float) -> None:
         self.install(progress)
+        components = self._components()
+        if "apiserver-lb" not in components:  # its published ports move to other services
+            raise ClusterError("this version's services differ, and are replaced together: run docker compose up -d")
+        self._issue_credentials()
+        for name, container in components.items():
+            service = container["Config"]["Labels"][SERVICE]
+            services = plan.services_of(service) if name.startswith("kubelet-") else [service]
+            self.project.compose("up", "--detach", "--no-deps", *services)
+            probe = partial(asyncio.to_thread, self._health_of, name)
+            asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
+            progress.done(f"{name} runs {self.project.variables['MK8S_IMAGE']}")
+        self.project.compose("up", "--detach", "--no-recreate", "--wait")
+
+    def install(self, progress: Progress) -> None:
+        """Give the project this version's image and files. Running containers keep theirs."""
+        self.project.require_compose("run: docker compose up --build --wait")
+        if self.is_clone:
+            progress.note("building the image")
+            self.project.compose("build")
+            return
+        self.project.directory.mkdir(exist_ok=True)
+        self.spec.settings["compose"]["MK8S_IMAGE"] = _files.ensure_image(self.project, progress)
+        self.spec.save(self.home)
+        _files.write(self.project.directory, self.spec)
+
+    def _issue_credentials(self) -> None:
+        self.project.compose("up", "--detach", "--no-deps", "pki")
+        with self.project.engine() as api:
+            pki = self.project.containers()["pki"]["Id"]
+            if api.wait(pki)["StatusCode"]:
+                raise ClusterError(f"no certificates were issued: {api.logs(pki, tail=5).decode(errors='replace')}")
 
     def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
         was_running = self.is_running()
@@ -224,7 +250,10 @@ class ComposeProvider(Provider):
         if "cloud" in cleaners and not wait.until(lambda: self._health_of("cloud") != "refused", _KILL_TIMEOUT, 0.2):
             raise ClusterError("cloud does not start")
 
-    # -- components --
+    # -- Components --
+
+    def states(self) -> dict[str, str]:
+        return {name: _state(container) for name, container in self._components().items()}
 
     def _components(self) -> dict[str, Container]:
         """Return the containers by component, in start order."""
@@ -240,12 +269,6 @@ class ComposeProvider(Provider):
         if container is None or _state(container) == DOWN:
             raise ClusterError(f"{component} is down; start it with: {self.start_command}")
         return container
-
-    def is_running(self) -> bool:
-        return any(state != DOWN for state in self.states().values())
-
-    def states(self) -> dict[str, str]:
-        return {name: _state(container) for name, container in self._components().items()}
 
     def start_counts(self) -> dict[str, int]:
         return {name: container["RestartCount"] for name, container in self._components().items()}
@@ -273,27 +296,9 @@ class ComposeProvider(Provider):
             raise ClusterError("the cluster runs an older version: run docker compose up --build --wait first")
         return self.project.execute(admin, *command)
 
-    def signal(self, component: str, number: int) -> int:
-        container = self._alive(component)
-        pid = int(container["State"]["Pid"])
-        is_paused = _state(container) == PAUSED
-        if component == "admin" and number != signal.SIGCONT:
-            raise ClusterError("admin is no part of Kubernetes, and these commands need it: choose another component")
-        with self.project.engine() as api:
-            if is_paused and number in (signal.SIGCONT, signal.SIGKILL):
-                api.unpause(container["Id"])
-            if not is_paused and number == signal.SIGSTOP:
-                api.pause(container["Id"])
-            if number not in (signal.SIGSTOP, signal.SIGCONT):
-                # The engine does not restart a container that it was asked to kill. A Mac numbers signals differently.
-                self._on_host("sh", "-c", f"kill -s {signal.Signals(number).name.removeprefix('SIG')} {pid}")
-            for _ in wait.attempts(_KILL_TIMEOUT):
-                if number != signal.SIGKILL or api.inspect_container(container["Id"])["State"]["Pid"] != pid:
-                    return pid
-        raise ClusterError(f"{component} (pid {pid}) has not reacted to SIGKILL in {_KILL_TIMEOUT:g} s")
-
-    def restarter(self, component: str) -> str:
-        return "the Docker engine"
+    def _health_of(self, component: str) -> str:
+        pid = self._components()[component]["State"]["Pid"]
+        return self._probe({pid: _readyz(component)})[0][0] if pid else DOWN
 
     @contextlib.contextmanager
     def stopped(self, components: list[str]) -> Iterator[bool]:
@@ -306,6 +311,13 @@ class ComposeProvider(Provider):
                 for name in components if was_running else ():
                     if container := self._components().get(name):  # unless the cluster was removed meanwhile
                         api.start(container["Id"])
+
+    def stop(self, components: list[str]) -> None:
+        """Stop components, the last to start first."""
+        with self.project.engine() as api:
+            for name, container in reversed(self._components().items()):
+                if name in components:
+                    api.stop(container["Id"])
 
     def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
         self.project.require_compose("run your edits with: docker compose -f docker-compose.yml -f source.yml up -d")
@@ -337,109 +349,7 @@ class ComposeProvider(Provider):
         ):
             yield attached
 
-    def stop(self, components: list[str]) -> None:
-        """Stop components, the last to start first."""
-        with self.project.engine() as api:
-            for name, container in reversed(self._components().items()):
-                if name in components:
-                    api.stop(container["Id"])
-
-    def install(self, progress: Progress) -> None:
-        """Give the project this version's image and files. Running containers keep theirs."""
-        self.project.require_compose("run: docker compose up --build --wait")
-        if self.is_clone:
-            progress.note("building the image")
-            self.project.compose("build")
-            return
-        self.project.directory.mkdir(exist_ok=True)
-        self.spec.settings["compose"]["MK8S_IMAGE"] = _files.ensure_image(self.project, progress)
-        self.spec.save(self.home)
-        _files.write(self.project.directory, self.spec)
-
-    def upgrade(self, progress: Progress, timeout: float) -> None:
-        self.install(progress)
-        components = self._components()
-        if "apiserver-lb" not in components:  # its published ports move to other services
-            raise ClusterError("this version's services differ, and are replaced together: run docker compose up -d")
-        self._issue_credentials()
-        for name, container in components.items():
-            service = container["Config"]["Labels"][SERVICE]
-            services = plan.services_of(service) if name.startswith("kubelet-") else [service]
-            self.project.compose("up", "--detach", "--no-deps", *services)
-            probe = partial(asyncio.to_thread, self._health_of, name)
-            asyncio.run(_rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
-            progress.done(f"{name} runs {self.project.variables['MK8S_IMAGE']}")
-        self.project.compose("up", "--detach", "--no-recreate", "--wait")
-
-    def _health_of(self, component: str) -> str:
-        pid = self._components()[component]["State"]["Pid"]
-        return self._probe({pid: _readyz(component)})[0][0] if pid else DOWN
-
-    def _issue_credentials(self) -> None:
-        self.project.compose("up", "--detach", "--no-deps", "pki")
-        with self.project.engine() as api:
-            pki = self.project.containers()["pki"]["Id"]
-            if api.wait(pki)["StatusCode"]:
-                raise ClusterError(f"no certificates were issued: {api.logs(pki, tail=5).decode(errors='replace')}")
-
-    def logged(self) -> list[str]:
-        return sorted(self._components())
-
-    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
-        container = self._components()[component]["Id"]
-        with self.project.engine() as api:
-            yield from api.logs(container, stream=True, follow=follow, tail="all" if tail < 0 else tail)
-
-    # -- nodes --
-
-    def enter(self, node: str, command: list[str]) -> int:
-        from minik8s.cluster.providers.compose import _terminal
-
-        with self.project.engine() as api:
-            # env reports a missing command as a shell does.
-            return _terminal.run(api, self._alive(f"kubelet-{node}")["Id"], ["env", "--", *(command or ["bash"])])
-
-    def set_connected(self, node: str, *, connected: bool) -> bool:
-        if connected != (node in self.partitioned()):
-            return False
-        container = self.project.containers()[node]
-        network = container["HostConfig"]["NetworkMode"]
-        with self.project.engine() as api:
-            if connected:
-                address = environment_of(container)["ADDRESS"]
-                api.connect_container_to_network(container["Id"], network, ipv4_address=address, aliases=[node])
-            else:
-                api.disconnect_container_from_network(container["Id"], network)
-        return True
-
-    def partitioned(self) -> list[str]:
-        detached = [name for name, each in self.project.containers().items() if not each["NetworkSettings"]["Networks"]]
-        return [node for node in self.spec.node_names if node in detached]
-
-    def set_nodes(self, nodes: list[str]) -> None:
-        """Write these nodes into the project's files, without starting or stopping any."""
-        _files.write_nodes(self.project.directory, sorted(nodes))
-        plan.with_nodes(self.spec, nodes)
-        if not self.is_clone:
-            self.spec.save(self.home)
-
-    def _add_node(self, progress: Progress) -> None:
-        """Add a node. In a running cluster, wait until it is Ready."""
-        nodes = self.spec.node_names
-        free = [name for number in range(1, plan.MAX_NODES + 1) if (name := f"node-{number}") not in nodes]
-        if not free:
-            raise ClusterError(f"a Compose cluster has at most {plan.MAX_NODES} nodes")
-        node = free[0]
-        self.set_nodes([*nodes, node])
-        if self.project.is_inside:
-            progress.note(f"{node} is in {OVERRIDE}; to start it, run outside this container: docker compose up -d")
-            return
-        if self.is_clone:
-            progress.note(f"{node} is in {OVERRIDE}; if you give docker compose files with -f, add that one")
-        if self.is_running():
-            self._issue_credentials()
-            self.project.compose("up", "--detach", "--no-deps", "--wait", *plan.services_of(node))
-            progress.done(f"{node} is Ready")
+    # -- Nodes --
 
     def require_resizable(self) -> None:
         self.require_running()
@@ -470,6 +380,67 @@ class ComposeProvider(Provider):
                 for service in plan.services_of(node):
                     api.remove_volume(f"{self.project.name}_pki-{service}")
 
+    def set_nodes(self, nodes: list[str]) -> None:
+        """Write these nodes into the project's files, without starting or stopping any."""
+        _files.write_nodes(self.project.directory, sorted(nodes))
+        plan.with_nodes(self.spec, nodes)
+        if not self.is_clone:
+            self.spec.save(self.home)
+
+    def _add_node(self, progress: Progress) -> None:
+        """Add a node. In a running cluster, wait until it is Ready."""
+        nodes = self.spec.node_names
+        free = [name for number in range(1, plan.MAX_NODES + 1) if (name := f"node-{number}") not in nodes]
+        if not free:
+            raise ClusterError(f"a Compose cluster has at most {plan.MAX_NODES} nodes")
+        node = free[0]
+        self.set_nodes([*nodes, node])
+        if self.project.is_inside:
+            progress.note(f"{node} is in {OVERRIDE}; to start it, run outside this container: docker compose up -d")
+            return
+        if self.is_clone:
+            progress.note(f"{node} is in {OVERRIDE}; if you give docker compose files with -f, add that one")
+        if self.is_running():
+            self._issue_credentials()
+            self.project.compose("up", "--detach", "--no-deps", "--wait", *plan.services_of(node))
+            progress.done(f"{node} is Ready")
+
+    def _remove_pods(self, node: str) -> None:
+        pods = mount_at(self._alive("admin"), "/pods")["Source"]
+        purge = ("-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={dockerhost.DEFAULT}")
+        self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
+
+    def enter(self, node: str, command: list[str]) -> int:
+        from minik8s.cluster.providers.compose import _terminal
+
+        with self.project.engine() as api:
+            # env reports a missing command as a shell does.
+            return _terminal.run(api, self._alive(f"kubelet-{node}")["Id"], ["env", "--", *(command or ["bash"])])
+
+    # -- Faults --
+
+    def signal(self, component: str, number: int) -> int:
+        container = self._alive(component)
+        pid = int(container["State"]["Pid"])
+        is_paused = _state(container) == PAUSED
+        if component == "admin" and number != signal.SIGCONT:
+            raise ClusterError("admin is no part of Kubernetes, and these commands need it: choose another component")
+        with self.project.engine() as api:
+            if is_paused and number in (signal.SIGCONT, signal.SIGKILL):
+                api.unpause(container["Id"])
+            if not is_paused and number == signal.SIGSTOP:
+                api.pause(container["Id"])
+            if number not in (signal.SIGSTOP, signal.SIGCONT):
+                # The engine does not restart a container that it was asked to kill. A Mac numbers signals differently.
+                self._on_host("sh", "-c", f"kill -s {signal.Signals(number).name.removeprefix('SIG')} {pid}")
+            for _ in wait.attempts(_KILL_TIMEOUT):
+                if number != signal.SIGKILL or api.inspect_container(container["Id"])["State"]["Pid"] != pid:
+                    return pid
+        raise ClusterError(f"{component} (pid {pid}) has not reacted to SIGKILL in {_KILL_TIMEOUT:g} s")
+
+    def restarter(self, component: str) -> str:
+        return "the Docker engine"
+
     def reboot(self, node: str) -> None:
         with self.project.engine() as api:
             kubelet = self._alive(f"kubelet-{node}")["Id"]
@@ -479,26 +450,39 @@ class ComposeProvider(Provider):
             finally:
                 api.start(kubelet)
 
-    def _remove_pods(self, node: str) -> None:
-        pods = mount_at(self._alive("admin"), "/pods")["Source"]
-        purge = ("-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={dockerhost.DEFAULT}")
-        self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
-
-    def answers_at(self, address: str, port: int) -> bool:
-        """Return whether a running container on the cluster's network has this address, or publishes the port there."""
+    def set_connected(self, node: str, *, connected: bool) -> bool:
+        if connected != (node in self.partitioned()):
+            return False
+        container = self.project.containers()[node]
+        network = container["HostConfig"]["NetworkMode"]
         with self.project.engine() as api:
-            containers = api.containers(filters={"network": f"{self.project.name}_cluster"})
-        for container in containers:
-            published = [(entry.get("IP"), entry.get("PublicPort")) for entry in container["Ports"] or ()]
-            addresses = [entry["IPAddress"] for entry in container["NetworkSettings"]["Networks"].values()]
-            if (address, port) in published or address in addresses:
-                return True
-        return False
+            if connected:
+                address = environment_of(container)["ADDRESS"]
+                api.connect_container_to_network(container["Id"], network, ipv4_address=address, aliases=[node])
+            else:
+                api.disconnect_container_from_network(container["Id"], network)
+        return True
+
+    def partitioned(self) -> list[str]:
+        detached = [name for name, each in self.project.containers().items() if not each["NetworkSettings"]["Networks"]]
+        return [node for node in self.spec.node_names if node in detached]
+
+    # -- Logs --
+
+    def logged(self) -> list[str]:
+        return sorted(self._components())
+
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        container = self._components()[component]["Id"]
+        with self.project.engine() as api:
+            yield from api.logs(container, stream=True, follow=follow, tail="all" if tail < 0 else tail)
+
+    # -- Images --
 
     def has_image(self, name: str) -> bool:
         return self.project.has_image(name)
 
-    # -- data --
+    # -- Data --
 
     @property
     def is_beside_data(self) -> bool:
@@ -519,6 +503,30 @@ class ComposeProvider(Provider):
         return {
             name: Member(name, f"https://{name}:2379", f"https://{name}:2380", self.home.etcd(name)) for name in names
         }
+
+    # -- Advice --
+
+    def repair_advice(self) -> str:
+        if not self.is_running():
+            return ""
+        return f"\nthe containers keep running, so that you can repair them; then run: {self.start_command}"
+
+    def editable_flags(self, component: str) -> list[str]:
+        container = self._components().get(component)
+        return list(container["Args"]) if container else []
+
+    def flag_advice(self, component: str) -> str:
+        directory = "the clone" if self.project.is_inside else self.project.directory
+        return f"if a flag is wrong, correct it in the Compose files in {directory}, and run: docker compose up -d"
+
+    def disk_problem(self) -> str:
+        try:
+            free_kibibytes = int(self._on_host("df", "-Pk", "/pods").split()[-3])
+        except ClusterError:  # admin does not run, which the callers report
+            return super().disk_problem()
+        if free_kibibytes < _FULL_BELOW_KIBIBYTES:
+            return "no space left on the disk of Docker's volumes: free some (docker system df shows what takes it)"
+        return super().disk_problem()
 
 
 def _state(container: Container) -> str:

@@ -12,7 +12,8 @@ from minik8s.cluster.host.networking import firewall, network, overlaps
 from minik8s.cluster.operations._phases import serviceranges
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _allocation, ownership
+from minik8s.cluster.providers import ownership
+from minik8s.cluster.providers._supervisor import allocation
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -44,7 +45,7 @@ def create(home, settings=None, **options):
     output = io.StringIO()
     spec = Spec(home.name, settings=settings or {})
     serviceranges.choose(spec, home, UpOptions(**options), Progress(output))
-    _allocation._allocate_subnet(spec, home, [], set(), UpOptions(**options), Progress(output))
+    allocation._allocate_subnet(spec, home, [], set(), UpOptions(**options), Progress(output))
     return spec, output.getvalue()
 
 
@@ -94,7 +95,7 @@ def test_rootless_cluster_hides_neither_a_network_nor_its_service_range(home):
     shell("ip route add 10.65.4.0/22 dev tun0")
     output = io.StringIO()
     spec = Spec(home.name, rootless=True, settings={"service-subnet": "10.64.0.0/20"})
-    _allocation._choose_private_subnet(spec, Progress(output))
+    allocation._choose_private_subnet(spec, Progress(output))
     assert "10.65.4.0/22 on tun0: this cluster gets 10.66.0.0/16" in output.getvalue()
     assert overlaps.problems(spec) == []
 

@@ -14,7 +14,7 @@ from minik8s.cluster.operations.lifecycle import launcher
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._allocation import allocate_network
+from minik8s.cluster.providers._supervisor.allocation import allocate_network
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.ports import free_port

@@ -11,7 +11,7 @@ from minik8s.apiserver import options as apiserver
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.fullplan import full_plan
-from minik8s.cluster.providers._kubeadm import addons, nodefiles, provisioning
+from minik8s.cluster.providers._kubeadm import addons, nodefiles, provision
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.net import resolvconf
@@ -52,8 +52,8 @@ def test_file_that_is_up_to_date_is_not_written_again(tmp_path):
     path = tmp_path / "kubelet.conf"
     path.write_bytes(b"same")
     os.utime(path, (0, 0))
-    files = {str(path): provisioning.File(b"same", 0o600)}
-    assert provisioning._write_unchanged(files, {}, durable=False) == {str(path)}
+    files = {str(path): provision.File(b"same", 0o600)}
+    assert provision._write_unchanged(files, {}, durable=False) == {str(path)}
     assert path.stat().st_mtime == 0
 
 
@@ -62,20 +62,20 @@ def test_file_whose_writing_was_cut_off_is_completed_unless_it_was_edited(tmp_pa
     path = tmp_path / "kubelet.conf"
     path.write_bytes(b"old version")
     inode = path.stat().st_ino
-    previous = {str(path): provisioning._digest(b"old version")}
-    files = {str(path): provisioning.File(b"new version", 0o600)}
+    previous = {str(path): provision._digest(b"old version")}
+    files = {str(path): provision.File(b"new version", 0o600)}
 
     def cut_off(target, *arguments, **options):
         target.write_bytes(b"new v")
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(provisioning, "open", cut_off, raising=False)
+    monkeypatch.setattr(provision, "open", cut_off, raising=False)
     with pytest.raises(KeyboardInterrupt):
-        provisioning._write_unchanged(files, previous, durable=False)
+        provision._write_unchanged(files, previous, durable=False)
     monkeypatch.undo()
     if edit:
         path.write_bytes(edit)
-    provisioning._write_unchanged(files, previous, durable=False)
+    provision._write_unchanged(files, previous, durable=False)
     assert (path.read_bytes(), path.stat().st_ino) == (expected, inode)
     assert sorted(os.listdir(tmp_path)) == [".kubelet.conf.new"] * bool(edit) + ["kubelet.conf"]
 

@@ -13,7 +13,7 @@ from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.providers import switching
-from minik8s.cluster.providers._allocation import allocate_network, check_subnet
+from minik8s.cluster.providers._supervisor.allocation import allocate_network, check_subnet
 from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state import inventory, pidfile
 from minik8s.cluster.state.home import Home

@@ -1,4 +1,4 @@
-"""The default provider: every component is a process of the supervisor, on this host.
+"""Operates the supervisor's processes.
 
 ``up`` imports this module before it starts anything, so slow imports are in the methods.
 """
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _logfile
+from minik8s.cluster.providers._supervisor import logfile
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
@@ -40,9 +40,8 @@ class SupervisedProvider(Provider):
     def spec(self) -> Spec:
         return self._spec
 
-    @property
-    def limitations(self) -> str:
-        return self.spec.limitations
+    def is_running(self) -> bool:
+        return any(pidfile.running(self.home, name) for name in self.home.processes_recorded())
 
     def in_network(self, work: Callable[[], _T]) -> _T:
         if not self.spec.rootless or not self.is_running():
@@ -51,91 +50,25 @@ class SupervisedProvider(Provider):
 
         return rootless.inside_host_network(self.home, work)
 
-    # -- the cluster --
+    # -- Lifecycle --
 
     def preflight(self, startup: Startup) -> None:
-        from minik8s.cluster.providers import _startup
+        from minik8s.cluster.providers._supervisor import provision
 
-        _startup.preflight(startup)
+        provision.preflight(startup)
 
     def starting(self, startup: Startup) -> contextlib.AbstractContextManager[None]:
-        from minik8s.cluster.providers import _startup
+        from minik8s.cluster.providers._supervisor import provision
 
-        return _startup.starting(startup, self._provision_nodes)
+        return provision.starting(startup, self.provision_nodes)
 
-    def _provision_nodes(self, startup: Startup) -> None:
+    def provision_nodes(self, startup: Startup) -> None:
         from minik8s.componentbase import clock
 
         if startup.options.parent:
             clock.make(self.home.clock)
         for node in self.spec.node_names:
             self.home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
-
-    def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
-        from minik8s.cluster.providers import teardown
-
-        return teardown.shut_down(self.home, self.spec, self._shutdown_order(), progress, grace_period, purge=purge)
-
-    def _shutdown_order(self) -> list[list[str]]:
-        return [self.spec.node_names]
-
-    # -- components --
-
-    def _records(self) -> dict[str, pidfile.Record]:
-        names = [name for name in self.home.processes_recorded() if name not in ("guard", "supervisor")]
-        return {name: record for name in names if (record := pidfile.load(self.home.run / f"{name}.pid"))}
-
-    def _processes(self) -> "list[Process]":
-        from minik8s.cluster.planning.fullplan import full_plan
-
-        plan = full_plan(self.spec, self.home)
-        return plan.processes + [process for process in plan.on_demand if pidfile.running(self.home, process.name)]
-
-    def is_running(self) -> bool:
-        return any(pidfile.running(self.home, name) for name in self.home.processes_recorded())
-
-    def states(self) -> dict[str, str]:
-        return {name: _state(record) for name, record in self._records().items()}
-
-    async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
-        from minik8s.cluster.providers import _processtable
-
-        return await _processtable.rows(self.home, self.spec, self._processes(), silent, problems)
-
-    def signal(self, component: str, number: int) -> int:
-        record = self._records().get(component)
-        if record is None or not record.kill(number):
-            raise ClusterError(f"{component} is down; mk8s status shows when it restarts")
-        before: dict[int, tuple[str, ...]] = {signal.SIGKILL: (RUNNING, PAUSED), signal.SIGSTOP: (RUNNING,)}
-        if not wait.until(lambda: _state(record) not in before.get(number, ()), _SIGNAL_TIMEOUT, 0.005):
-            name = signal.Signals(number).name
-            raise ClusterError(f"{component} (pid {record.pid}) has not reacted to {name} in {_SIGNAL_TIMEOUT:g} s")
-        return record.pid
-
-    def restarter(self, component: str) -> str:
-        return "the supervisor"
-
-    @contextlib.contextmanager
-    def stopped(self, components: list[str]) -> Iterator[bool]:
-        from minik8s.cluster.processes import control
-
-        home = self.home
-        if not control.supervisor_alive(home):
-            if any(pidfile.running(home, name) for name in components):
-                raise ClusterError(f"the store runs without a supervisor; stop it first: mk8s down --name {home.name}")
-            yield False
-            return
-        control.ask_once(home, {"do": "remove", "names": components})
-        try:
-            pidfile.await_killed({name: record for name, record in self._records().items() if name in components})
-            yield True
-        finally:
-            control.ask_once(home, {"do": "reload", "as_it_is": True})
-
-    def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
-        from minik8s.cluster.providers.foreground import supervised
-
-        return supervised(self.home, component, debug_port)
 
     def upgrade(self, progress: Progress, timeout: float) -> None:
         import asyncio
@@ -151,13 +84,57 @@ class SupervisedProvider(Provider):
             asyncio.run(await_healthy(process.name, partial(client.ask, process), log, progress, timeout))
             progress.done(f"{process.name} runs {process.program or BUILD}")
 
-    def logged(self) -> list[str]:
-        return sorted(path.stem for path in self.home.logs.glob("*.log"))
+    def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
+        from minik8s.cluster.providers import teardown
 
-    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
-        return _logfile.read(self.home.log(component), tail=tail, follow=follow)
+        return teardown.shut_down(self.home, self.spec, self.shutdown_order(), progress, grace_period, purge=purge)
 
-    # -- nodes --
+    def shutdown_order(self) -> list[list[str]]:
+        return [self.spec.node_names]
+
+    # -- Components --
+
+    def states(self) -> dict[str, str]:
+        return {name: _state(record) for name, record in self.records().items()}
+
+    def records(self) -> dict[str, pidfile.Record]:
+        names = [name for name in self.home.processes_recorded() if name not in ("guard", "supervisor")]
+        return {name: record for name in names if (record := pidfile.load(self.home.run / f"{name}.pid"))}
+
+    def _processes(self) -> "list[Process]":
+        from minik8s.cluster.planning.fullplan import full_plan
+
+        plan = full_plan(self.spec, self.home)
+        return plan.processes + [process for process in plan.on_demand if pidfile.running(self.home, process.name)]
+
+    async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
+        from minik8s.cluster.providers._supervisor import processtable
+
+        return await processtable.rows(self.home, self.spec, self._processes(), silent, problems)
+
+    @contextlib.contextmanager
+    def stopped(self, components: list[str]) -> Iterator[bool]:
+        from minik8s.cluster.processes import control
+
+        home = self.home
+        if not control.supervisor_alive(home):
+            if any(pidfile.running(home, name) for name in components):
+                raise ClusterError(f"the store runs without a supervisor; stop it first: mk8s down --name {home.name}")
+            yield False
+            return
+        control.ask_once(home, {"do": "remove", "names": components})
+        try:
+            pidfile.await_killed({name: record for name, record in self.records().items() if name in components})
+            yield True
+        finally:
+            control.ask_once(home, {"do": "reload", "as_it_is": True})
+
+    def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
+        from minik8s.cluster.providers.foreground import supervised
+
+        return supervised(self.home, component, debug_port)
+
+    # -- Nodes --
 
     def require_resizable(self) -> None:
         if self.spec.host_is_node:
@@ -173,15 +150,30 @@ class SupervisedProvider(Provider):
 
         self.in_network(partial(teardown.remove_node, self.home, self.spec, node))
 
+    def enter(self, node: str, command: list[str]) -> int:
+        from minik8s.cluster.providers._supervisor import nsenter
+
+        return nsenter.run(self.spec, self.home, node, command, {})
+
+    # -- Faults --
+
+    def signal(self, component: str, number: int) -> int:
+        record = self.records().get(component)
+        if record is None or not record.kill(number):
+            raise ClusterError(f"{component} is down; mk8s status shows when it restarts")
+        before: dict[int, tuple[str, ...]] = {signal.SIGKILL: (RUNNING, PAUSED), signal.SIGSTOP: (RUNNING,)}
+        if not wait.until(lambda: _state(record) not in before.get(number, ()), _SIGNAL_TIMEOUT, 0.005):
+            name = signal.Signals(number).name
+            raise ClusterError(f"{component} (pid {record.pid}) has not reacted to {name} in {_SIGNAL_TIMEOUT:g} s")
+        return record.pid
+
+    def restarter(self, component: str) -> str:
+        return "the supervisor"
+
     def reboot(self, node: str) -> None:
         from minik8s.cluster.providers import teardown
 
         self.in_network(partial(teardown.reboot, self.home, self.spec, node))
-
-    def enter(self, node: str, command: list[str]) -> int:
-        from minik8s.cluster.providers import _nsenter
-
-        return _nsenter.run(self.spec, self.home, node, command, {})
 
     def set_connected(self, node: str, *, connected: bool) -> bool:
         from minik8s.cluster.host.networking import network
@@ -213,7 +205,15 @@ class SupervisedProvider(Provider):
         down = {name for name, link in self.in_network(network.all_links).items() if "UP" not in link["flags"]}
         return [node for node in self.spec.node_names if self.spec.link(node) in down]
 
-    # -- data --
+    # -- Logs --
+
+    def logged(self) -> list[str]:
+        return sorted(path.stem for path in self.home.logs.glob("*.log"))
+
+    def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
+        return logfile.read(self.home.log(component), tail=tail, follow=follow)
+
+    # -- Data --
 
     def members(self) -> dict[str, Member]:
         from minik8s.cluster.planning import machine
@@ -226,6 +226,12 @@ class SupervisedProvider(Provider):
             peer_url = f"https://{address}:{spec.port(f'{name}/peer')}"
             members[name] = Member(name, client_url, peer_url, self.home.etcd(name))
         return members
+
+    # -- Advice --
+
+    @property
+    def limitations(self) -> str:
+        return self.spec.limitations
 
 
 def _state(record: pidfile.Record) -> str:

@@ -10,7 +10,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _allocation
+from minik8s.cluster.providers._supervisor import allocation
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.kubelet.cri.conftest import own_network
@@ -33,7 +33,7 @@ def test_the_subnet_avoids_a_vpns_networks_but_not_its_default_routes(own_networ
     def allocate(name: str, subnet: str | None = None) -> str:
         home = Home(name, tmp_path)
         spec = Spec.load(home) if home.exists() else Spec(name)
-        _allocation._allocate_subnet(spec, home, [], set(), UpOptions(subnet=subnet), Progress(output))
+        allocation._allocate_subnet(spec, home, [], set(), UpOptions(subnet=subnet), Progress(output))
         home.create()
         spec.save(home)
         return spec.subnet
@@ -54,4 +54,4 @@ def test_the_subnet_avoids_a_vpns_networks_but_not_its_default_routes(own_networ
 @pytest.mark.parametrize("subnet", ["", "x.0.0/16", "172.30.0.0/24", "172.30.0.1/16", "127.1.0.0/16", "10.96.0.0/16"])
 def test_an_unusable_subnet_is_refused(subnet: str) -> None:
     with pytest.raises(ClusterError, match="use a private /16"):
-        _allocation.check_subnet(subnet, Spec("demo"))
+        allocation.check_subnet(subnet, Spec("demo"))
