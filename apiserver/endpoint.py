@@ -110,7 +110,7 @@ class Endpoint:
 
     def encode(self, obj: Object) -> bytes:
         """Encode an object for the store."""
-        return self.codec._encode_for_write(obj)
+        return self.codec.encode_for_write(obj)
 
     def not_found(self, name: str) -> errors.StatusError:
         return errors.not_found(self.resource, name)

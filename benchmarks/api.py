@@ -111,12 +111,12 @@ class Bench:
         self._server = server
         self._seconds = seconds
         self._client = client
-        self._client_environment = dict(os.environ)
+        self.client_environment = dict(os.environ)
 
     def over_http1(self) -> "Bench":
         """Return a bench of the same server whose client-go does not offer HTTP/2."""
         other = copy.copy(self)
-        other._client_environment = {**os.environ, "DISABLE_HTTP2": "1"}
+        other.client_environment = {**os.environ, "DISABLE_HTTP2": "1"}
         return other
 
     def first_sync(self) -> Figures:
@@ -133,7 +133,7 @@ class Bench:
             "-seconds", 0 if once else self._seconds, "-pod", self._server.folder / "pod.json",
             "-pids", f"{pid_of(self._server)},{pid_of(self._server.store)}", workload,
         ]  # fmt: skip
-        environment = self._client_environment
+        environment = self.client_environment
         finished = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False, env=environment)
         if finished.returncode:
             raise SystemExit(f"clientgo {workload}: {finished.stderr}")

@@ -30,7 +30,7 @@ from pathlib import Path
 import httpx
 
 from benchmarks.startup import ROOT
-from benchmarks.startup_pairs import _busy_seconds
+from benchmarks.startup_pairs import busy_seconds
 from minik8s.componentbase import wait
 from minik8s.kubelet.images.host import ARCHITECTURES
 
@@ -142,10 +142,10 @@ def _serving(command: list[str], probe: list[str]) -> Iterator[None]:
 @contextmanager
 def _timed(times: Times, row: str) -> Iterator[None]:
     os.sync()
-    busy = _busy_seconds()
+    busy = busy_seconds()
     began = time.monotonic()
     yield
-    times[row].append((time.monotonic() - began, _busy_seconds() - busy))
+    times[row].append((time.monotonic() - began, busy_seconds() - busy))
 
 
 def measure_ours(times: Times, label: str, checkout: Path, work: Path, user: list[str], clusters: list[str]) -> None:

@@ -27,7 +27,7 @@ _MEMORY_PAIRS = 3
 _SETTLE_SECONDS = 3
 
 
-def _busy_seconds() -> float:
+def busy_seconds() -> float:
     user, nice, system, _, _, hard, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
     return (user + nice + system + hard + soft) / pidfile.TICKS
 
@@ -35,12 +35,12 @@ def _busy_seconds() -> float:
 def _timed(checkout: Path, folder: str, row: str, arguments: str) -> dict[str, float]:
     environment = os.environ | {"MK8S_HOME": folder, "KUBECONFIG": f"{folder}/kubeconfig"}
     command = [str(checkout / "mk8s"), *arguments.split(), "--name", _NAME]
-    busy = _busy_seconds()
+    busy = busy_seconds()
     began = time.monotonic()
     result = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True, check=False)
     if result.returncode:
         raise SystemExit(f"{' '.join(command)} failed:\n{result.stdout}{result.stderr}")
-    return {f"{row}, s": time.monotonic() - began, f"{row}, CPU s": _busy_seconds() - busy}
+    return {f"{row}, s": time.monotonic() - began, f"{row}, CPU s": busy_seconds() - busy}
 
 
 def _measure(checkout: Path, *, with_memory: bool) -> dict[str, float]:

@@ -103,7 +103,7 @@ class _Shape(dict[NodeInfo, NodeResult]):
             self._distinct.clear()
 
 
-class _Scores:
+class NodeScores:
     """The feasible nodes' totals for one pod, in their order, and what each plugin added. A trace only reads this."""
 
     __slots__ = ("_added", "_final", "_results", "alike", "totals")
@@ -331,9 +331,9 @@ class Algorithm:
 
     # --- scoring
 
-    def _score_nodes(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> _Scores:
+    def _score_nodes(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> NodeScores:
         results = [shape[node] for node in feasible]
-        scores = _Scores(shape.final, results)
+        scores = NodeScores(shape.final, results)
         raw = [result.raw_scores for result in results]
         if raw.count(raw[0]) == len(raw):
             scores.alike += shape.normalizing

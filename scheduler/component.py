@@ -209,7 +209,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
         await first_failure(factory.run(), parts.recorder.run(), run_with_leader_election(options, client, lead))
     finally:
         for informers in parts.lazy_informers if started else ():
-            informers._stop()
+            informers.stop()
         await health.stop()
         await client.close()
 

@@ -58,7 +58,7 @@ class LazyInformers:
             self._tasks.append(asyncio.create_task(self._release_held(queue), name="first pods"))
         return True
 
-    def _stop(self) -> None:
+    def stop(self) -> None:
         for task in self._tasks:
             task.cancel()
 

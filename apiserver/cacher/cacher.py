@@ -48,7 +48,7 @@ class Cacher:
     """Holds the watch caches of all resources and feeds them from the store. ``run`` continues until cancelled."""
 
     #: Whether some object cannot be brought into the cache, so that gets and lists must read the store.
-    _is_incomplete = False
+    is_incomplete = False
 
     def __init__(self, store: Store, resources: Iterable[tuple[Resource, Fields]]) -> None:
         self.store = store

@@ -15,21 +15,21 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.encryption import configuration
-from minik8s.apiserver.encryption.store import _is_readable, _with_key, keys_for
+from minik8s.apiserver.encryption.store import is_readable, keys_for, with_key
 
 
 async def _transform(configured: list[configuration.ResourceKeys], key: bytes, stored: bytes, new: bytes) -> bytes:
     if not stored:  # a new object
         own = keys_for(configured, key.decode().removeprefix("/registry/"))
-        return await _with_key(own.seal, new, key) if own else new
+        return await with_key(own.seal, new, key) if own else new
     for keys in configured:
         for candidate in keys.keys:  # the key that opens the value is one that its resource accepts
             alone = keys._replace(keys=(candidate,))
             try:
-                plaintext, _ = await _with_key(alone.open, stored, key)
+                plaintext, _ = await with_key(alone.open, stored, key)
             except ValueError:
                 continue
-            return await _with_key(alone.seal, new, key) if new else plaintext
+            return await with_key(alone.seal, new, key) if new else plaintext
     raise ValueError(f"no configured key decrypts {key.decode()}")
 
 
@@ -40,7 +40,7 @@ async def _main(path: str, mode: str = "") -> None:
         if mode != "--unreadable":
             value = await _transform(configured, key.encode(), b64decode(stored), b64decode(new))
             output[key] = b64encode(value).decode()
-        elif not await _is_readable(configured, key.removeprefix("/registry/"), key.encode(), b64decode(stored)):
+        elif not await is_readable(configured, key.removeprefix("/registry/"), key.encode(), b64decode(stored)):
             output[key] = ""
     sys.stdout.buffer.write(orjson.dumps(output))
 

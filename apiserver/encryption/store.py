@@ -181,9 +181,7 @@ class EncryptedStore(Store):
     async def _require_item_readable(self, configuration: Sequence[ResourceKeys], item: KeyValue) -> None:
         stored = (item.key, self.full(item.key), item.value)
         try:
-            is_lost = not await _is_readable(configuration, *stored) and await _is_readable(
-                self._configuration, *stored
-            )
+            is_lost = not await is_readable(configuration, *stored) and await is_readable(self._configuration, *stored)
         except StatusError as error:  # of a KMS plugin
             raise ValueError(str(error)) from None
         if is_lost:
@@ -236,7 +234,7 @@ def _content(file: str) -> bytes:
         return b""
 
 
-async def _with_key(transform: Callable[[bytes, bytes], _T], value: bytes, key: bytes) -> _T:
+async def with_key(transform: Callable[[bytes, bytes], _T], value: bytes, key: bytes) -> _T:
     try:
         return transform(value, key)
     except KeyUnavailable as missing:
@@ -244,12 +242,12 @@ async def _with_key(transform: Callable[[bytes, bytes], _T], value: bytes, key: 
         return transform(value, key)
 
 
-async def _is_readable(configuration: Sequence[ResourceKeys], key: str, full_key: bytes, stored: bytes) -> bool:
+async def is_readable(configuration: Sequence[ResourceKeys], key: str, full_key: bytes, stored: bytes) -> bool:
     keys = keys_for(configuration, key)
     if keys is None:
         return not stored.startswith(ENCRYPTED)
     try:
-        plaintext, _ = await _with_key(keys.open, stored, full_key)
+        plaintext, _ = await with_key(keys.open, stored, full_key)
     except ValueError:
         return False
     return plaintext == stored or plaintext.startswith((b'{"', b"k8s"))  # AES-CBC may not notice a wrong key

@@ -39,7 +39,7 @@ class CustomCodec(Codec):
         normalize = _normalized if len(value) < _LARGE_VALUE else _normalized_once
         return super().body(normalize(self, value), revision)
 
-    def _encode_for_write(self, obj: Object) -> bytes:
+    def encode_for_write(self, obj: Object) -> bytes:
         return _prepared(self, self.encode(obj))
 
     def decode(self, value: bytes, revision: int) -> Object:
@@ -117,7 +117,7 @@ class ServedCodec(Codec):
             return self._stored._encode_from(obj, self.api_version)
         return self._stored.encode(obj)
 
-    def _encode_for_write(self, obj: Object) -> bytes:
+    def encode_for_write(self, obj: Object) -> bytes:
         return _prepared(self._stored, self.encode(obj))
 
     def body(self, value: bytes, revision: int) -> bytes:

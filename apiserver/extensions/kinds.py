@@ -69,9 +69,9 @@ class Kind:
         self.stored_row = self.rows[storage_index]
         self.differing = {v["name"] for v in versions if v.get("schema") != versions[storage_index].get("schema")}
         # Objects may still be stored in a version whose schema is not the storage version's.
-        self._mixed = not self.differing.isdisjoint((crd.get("status") or {}).get("storedVersions") or ())
-        self._content = (self.uid, self.generation, self.accepted, repr(accepted_names), self._mixed)
-        self.state = (*self._content, self.terminating)
+        self.has_mixed_versions = not self.differing.isdisjoint((crd.get("status") or {}).get("storedVersions") or ())
+        self.content = (self.uid, self.generation, self.accepted, repr(accepted_names), self.has_mixed_versions)
+        self.state = (*self.content, self.terminating)
 
     def _row(self, spec: Object, version: Version) -> Resource:
         group = spec["group"]
@@ -99,7 +99,7 @@ class Kind:
         if self.webhook is not None:
             return RawCodec(self.stored_row)
         versions = {version.api_version: version for version in self.versions}
-        return CustomCodec(self.stored_row, self.storage, versions, mixed=self._mixed)
+        return CustomCodec(self.stored_row, self.storage, versions, mixed=self.has_mixed_versions)
 
 
 class _ServingInfo:
@@ -221,7 +221,7 @@ class CustomKinds:
 
     def _update(self, served: _ServingInfo, kind: Kind) -> None:
         """Serve a changed CRD, and apply a changed schema to the cached objects."""
-        if kind.generation != served.kind.generation or kind._mixed != served.kind._mixed:
+        if kind.generation != served.kind.generation or kind.has_mixed_versions != served.kind.has_mixed_versions:
             codec = kind.codec()
             served.cache.codec = codec
             if kind.differing or served.kind.differing:
@@ -237,7 +237,7 @@ class CustomKinds:
         """Register an API resource and an ``Endpoint`` for each served version of a CRD, replacing those registered for
         it before.
         """
-        if kind._content != served.kind._content:  # watches go on while the objects of a terminating CRD are deleted
+        if kind.content != served.kind.content:  # watches go on while the objects of a terminating CRD are deleted
             served.close()
         resources.change(remove=served.rows)
         endpoints = self._context.endpoints
@@ -253,8 +253,8 @@ class CustomKinds:
             if not kind.accepted or not version.facts["served"] or taken is not None:
                 continue
             strategy = CustomStrategy(row, version, terminating=kind.terminating, has_versions=len(kind.versions) > 1)
-            strategy._set_versions(kind.rows, kind.versions)
-            strategy._is_redefined = kind.generation > 1
+            strategy.set_versions(kind.rows, kind.versions)
+            strategy.is_redefined = kind.generation > 1
             strategies.append(strategy)
             endpoints[row] = self._endpoint(row, version, strategy, served)
             served.rows.append(row)
@@ -268,7 +268,7 @@ class CustomKinds:
         if isinstance(stored, RawCodec):
             return self._converting_endpoint(row, version, strategy, served, stored)
         assert isinstance(stored, CustomCodec), "the cache of a custom kind"
-        differs = served.kind._mixed or version.name in served.kind.differing
+        differs = served.kind.has_mixed_versions or version.name in served.kind.differing
         if version is served.kind.storage and not differs:
             endpoint = Endpoint(row, strategy, cacher, store)
         else:
@@ -334,7 +334,7 @@ def _with_schemas(convert: Convert, kind: Kind) -> Convert:
 
     async def converted(objects: list[Object], api_version: str) -> list[Object]:
         results = await convert([read(obj) for obj in objects], api_version)
-        return [versions[api_version]._pruned(obj) for obj in results]
+        return [versions[api_version].pruned(obj) for obj in results]
 
     return converted
 

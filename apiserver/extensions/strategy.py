@@ -33,13 +33,13 @@ class CustomStrategy(Strategy):
         if scale := version.subresources.get("scale"):
             self.scaling = CustomScaling(scale)
 
-    def _set_versions(self, resources: list[Resource], versions: list[Version]) -> None:
+    def set_versions(self, resources: list[Resource], versions: list[Version]) -> None:
         """Record every version of the CRD. An object's ``managedFields`` may name any of them."""
-        self._defined_versions = tuple(resources)
+        self.defined_versions = tuple(resources)
         if isinstance(self.scaling, CustomScaling):
             scales = {version.api_version: version.subresources.get("scale") for version in versions}
             paths = {name: CustomScaling(scale).replicas if scale else None for name, scale in scales.items()}
-            self.scaling._replicas_by_version = paths
+            self.scaling.replicas_by_version = paths
 
     # --- writing ---
 

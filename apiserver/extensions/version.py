@@ -68,7 +68,7 @@ class Version:
         self.structural.default(obj)
         return {**obj, "metadata": metadata}
 
-    def _pruned(self, obj: Object) -> Object:
+    def pruned(self, obj: Object) -> Object:
         """Prune an object that was converted to this version. As upstream, it does not get this version's defaults."""
         metadata = obj.pop("metadata")
         self.structural.prune(obj, stored=True)

@@ -60,7 +60,7 @@ async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, extra_k
 
 
 def _encoded(endpoint: Endpoint, obj: Object) -> Awaitable[bytes]:
-    return sliced(endpoint.codec._encode_for_write, obj)
+    return sliced(endpoint.codec.encode_for_write, obj)
 
 
 def _drop_managed_fields(obj: Object, error: StatusError) -> bool:
@@ -110,7 +110,7 @@ async def update(
         if rejection is not None:
             raise rejection
         is_noop = is_unchanged and not should_delete_during_update(endpoint, new, current)
-        if is_noop and not await _is_outdated(endpoint, key, new):
+        if is_noop and not await is_outdated(endpoint, key, new):
             return new
         try:
             return await _write(endpoint, key, new, current, revision, dry_run=dry_run, lease=lease, shed=shed)
@@ -173,16 +173,16 @@ def should_delete_during_update(endpoint: Endpoint, new: Object, old: Object) ->
     return not old["metadata"].get("deletionGracePeriodSeconds")
 
 
-async def _is_outdated(endpoint: Endpoint, key: str, obj: Object) -> bool:
+async def is_outdated(endpoint: Endpoint, key: str, obj: Object) -> bool:
     """Return whether an unchanged object must be rewritten, because its stored value has an old version or encryption
     key, or was pruned and defaulted by another schema.
     """
     storage_key = endpoint.storage_key(key)
     if endpoint.store.is_stale(storage_key):
         return True
-    if not (endpoint.strategy.has_versions or endpoint.strategy._is_redefined):
+    if not (endpoint.strategy.has_versions or endpoint.strategy.is_redefined):
         return False
-    return not await endpoint.store._holds(storage_key, endpoint.encode(copy_of(obj)))  # encoding may prune
+    return not await endpoint.store.holds(storage_key, endpoint.encode(copy_of(obj)))  # encoding may prune
 
 
 async def _read_existing(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:

@@ -250,7 +250,7 @@ async def _is_noop(endpoint: Endpoint, key: str, new: Object, current: Object) -
     """Return whether a deletion that leaves an object in place has nothing to store."""
     if new is current:  # it waits for a grace period, or is a namespace that is being emptied
         return True
-    return new == current and not await commit._is_outdated(endpoint, key, new)
+    return new == current and not await commit.is_outdated(endpoint, key, new)
 
 
 def _grace_period(obj: Object) -> int | None:
@@ -274,7 +274,7 @@ async def _plan_deletion(
 ) -> tuple[Object, bool]:
     """Run preconditions and admission for a deletion; return the object's next state and whether to remove it now."""
     metadata = current["metadata"]
-    _check_preconditions(endpoint, metadata, options.get("preconditions") or {})
+    check_preconditions(endpoint, metadata, options.get("preconditions") or {})
     attributes = Attributes(
         "DELETE", endpoint.resource, None, current, request.user,
         namespace=metadata.get("namespace", ""), name=metadata["name"], dry_run=dry_run, options=options,
@@ -314,7 +314,7 @@ def _set_finalizers(obj: Object, finalizers: list[str]) -> None:
         obj["metadata"].pop("finalizers", None)
 
 
-def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Object) -> None:
+def check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Object) -> None:
     """Raise 409 if the object's UID or resourceVersion differs from a precondition."""
     if endpoint.resource.group_resource in _OWN_PRECONDITIONS:
         for field, label in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):

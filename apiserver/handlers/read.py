@@ -64,14 +64,14 @@ async def _await_cache(cacher: Cacher, version: int | None) -> bool:
     """Wait until the cache has reached ``version`` (None: the latest). Return False if the store must answer instead,
     because a conversion webhook fails for some object.
     """
-    if cacher._is_incomplete:
+    if cacher.is_incomplete:
         return False
     try:
         await (cacher.consistent() if version is None else cacher.wait_for(version))
     except StatusError:
-        if not cacher._is_incomplete:
+        if not cacher.is_incomplete:
             raise
-    return not cacher._is_incomplete
+    return not cacher.is_incomplete
 
 
 def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":

@@ -15,9 +15,9 @@ from minik8s.apiserver.poststarthooks.rbac import binding_object, role_object
 
 
 def objects(default_class: str, dns_address: str = "") -> list[Object]:
-    defaults = bootstrap._default_classes(default_class, default_class)
+    defaults = bootstrap.default_classes(default_class, default_class)
     if dns_address:
-        defaults.append(bootstrap._dns_service_object(dns_address))
+        defaults.append(bootstrap.dns_service_object(dns_address))
     return [*defaults, *map(role_object, ROLES), *map(binding_object, BINDINGS)]
 
 

@@ -87,11 +87,11 @@ async def _ensure_default_classes(context: Context) -> None:
     """
     if endpoint_of(context, "", "namespaces").cache.get(NAMESPACES[0]) is not None:
         return
-    for obj in _default_classes(context.options.default_storage_class, context.options.default_ingress_class):
+    for obj in default_classes(context.options.default_storage_class, context.options.default_ingress_class):
         await ensure(endpoint_of(context, obj["apiVersion"].removesuffix("/v1"), f"{obj['kind'].lower()}es"), obj)
 
 
-def _default_classes(storage_class: str, ingress_class: str) -> list[Object]:
+def default_classes(storage_class: str, ingress_class: str) -> list[Object]:
     """Return the default StorageClass and IngressClass with these names; an empty name leaves one out."""
     storage = {
         "provisioner": "minik8s.io/local",
@@ -190,14 +190,14 @@ async def _ensure_dns_service(context: Context) -> None:
     if not address:
         return
     try:
-        await ensure(endpoint_of(context, "", "services"), _dns_service_object(address))
+        await ensure(endpoint_of(context, "", "services"), dns_service_object(address))
     except StatusError as error:
         if error.reason != "Invalid":
             raise
         log.warning("cannot create Service %s: %s", DNS_SERVICE, error)  # another Service has the address
 
 
-def _dns_service_object(address: str) -> Object:
+def dns_service_object(address: str) -> Object:
     ports = [("dns", "UDP"), ("dns-tcp", "TCP")]
     return {
         "apiVersion": "v1",

@@ -21,31 +21,23 @@ from minik8s.apimachinery.meta import Object, utc_text
 from minik8s.apimachinery.protowire import packed, varint
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema.depth import MAX_DEPTH, MAX_OBJECTS, TOO_DEEP, TOO_MANY, too_deep, too_many
+from minik8s.apiserver.protobuf._wire import DOUBLE, EXTENSIONS, FIXED32, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
 from minik8s.componentbase.preemption import checkpoint
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
 MACHINERY = "k8s.io.apimachinery.pkg."
-_EXTENSIONS = "k8s.io.apiextensions_apiserver.pkg.apis.apiextensions.v1."
-#: The only message that contains itself.
-_SCHEMA = _EXTENSIONS + "JSONSchemaProps"
 #: The packages of the groups outside ``k8s.io/api``.
 _OTHER_PACKAGES = {
-    "apiextensions.k8s.io/v1": _EXTENSIONS,
+    "apiextensions.k8s.io/v1": EXTENSIONS,
     "apiregistration.k8s.io/v1": "k8s.io.kube_aggregator.pkg.apis.apiregistration.v1.",
 }
-_DOUBLE = struct.Struct("<d")
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 #: Messages that are a list in JSON.
 WRAPPERS = ("ExtraValue", "AttestationValue", ".Verbs")
 _UNKNOWN = MACHINERY + "runtime.Unknown"
 _BUILT_IN_GROUPS = frozenset(resource.group for resource in RESOURCES)
-#: Wire types.
-_VARINT = 0
-_FIXED64 = 1
-_LENGTH_DELIMITED = 2
-_FIXED32 = 5
-_FIXED_SIZES = {_FIXED64: 8, _FIXED32: 4}
+_FIXED_SIZES = {FIXED64: 8, FIXED32: 4}
 
 #: Converts a field's integer or bytes to its JSON value.
 _Read = Callable[[Any], Any]
@@ -126,7 +118,7 @@ def _reader(kind: str) -> _Read:
     """Return the function that decodes a scalar or message type."""
     if kind in _SCALARS:
         return _SCALARS[kind]
-    if kind == _SCHEMA:
+    if kind == SCHEMA:
         # Through a view, because each level of a deep schema would otherwise hold a copy of the rest.
         return lambda data: _decode_message(_schema_fields(), memoryview(data))
     raw_bytes = kind.startswith(MACHINERY) or kind in _SPECIAL
@@ -137,7 +129,7 @@ def _reader(kind: str) -> _Read:
 
 @functools.cache
 def _schema_fields() -> _Fields:
-    return _fields(fields_of(_SCHEMA))
+    return _fields(fields_of(SCHEMA))
 
 
 def _fields(declared: dict[str, list[str]], *, raw_bytes: bool = False) -> _Fields:
@@ -146,17 +138,17 @@ def _fields(declared: dict[str, list[str]], *, raw_bytes: bool = False) -> _Fiel
     for key, (name, label, kind) in declared.items():
         tag = int(key) << 3
         if label == "map":
-            fields[tag | _LENGTH_DELIMITED] = (name, label, _entry_reader(kind))
+            fields[tag | LENGTH_DELIMITED] = (name, label, _entry_reader(kind))
         elif kind in _INTEGERS:
-            fields[tag | _VARINT] = (name, label, _reader(kind))
+            fields[tag | VARINT] = (name, label, _reader(kind))
             if label == "repeated":
-                fields[tag | _LENGTH_DELIMITED] = (name, "packed", _reader(kind))
+                fields[tag | LENGTH_DELIMITED] = (name, "packed", _reader(kind))
         elif kind == "double":
-            fields[tag | _FIXED64] = (name, label, _double)
+            fields[tag | FIXED64] = (name, label, _double)
         elif kind == "bytes" and raw_bytes:
-            fields[tag | _LENGTH_DELIMITED] = (name, label, bytes)
+            fields[tag | LENGTH_DELIMITED] = (name, label, bytes)
         else:
-            fields[tag | _LENGTH_DELIMITED] = (name, label, _reader(kind))
+            fields[tag | LENGTH_DELIMITED] = (name, label, _reader(kind))
     return fields
 
 
@@ -187,15 +179,15 @@ def _decode_message(fields: _Fields, data: Any) -> Object:
         if tag not in fields:
             position = _skip(fields, tag, data, position)
             continue
-        if tag & _FIXED64:
-            (value,) = _DOUBLE.unpack_from(data, position)
-            position += _DOUBLE.size
+        if tag & FIXED64:
+            (value,) = DOUBLE.unpack_from(data, position)
+            position += DOUBLE.size
         else:
             value = data[position]
             position += 1
             if value >= 0x80:
                 value, position = varint(data, position - 1)
-        if tag & _LENGTH_DELIMITED:
+        if tag & LENGTH_DELIMITED:
             start = position
             position += value
             value = data[start:position]
@@ -229,17 +221,17 @@ def _add_occurrence(obj: Object, name: str, label: str, read: _Read, value: Any)
 def _skip(fields: _Fields, tag: int, data: bytes, position: int) -> int:
     """Return the position after an unknown field's value. Raise if the number is known with another wire type."""
     wire_type = tag & 7
-    for other_type in (_VARINT, _FIXED64, _LENGTH_DELIMITED):
+    for other_type in (VARINT, FIXED64, LENGTH_DELIMITED):
         other_tag = tag - wire_type + other_type
         if other_tag in fields:
             name, _, _ = fields[other_tag]
             raise MalformedBody(f"proto: wrong wireType = {wire_type} for field {name}")
     if wire_type in _FIXED_SIZES:
         return position + _FIXED_SIZES[wire_type]
-    if wire_type not in (_VARINT, _LENGTH_DELIMITED):
+    if wire_type not in (VARINT, LENGTH_DELIMITED):
         raise MalformedBody(f"proto: illegal wireType {wire_type}")
     value, position = varint(data, position)
-    return position + value if wire_type == _LENGTH_DELIMITED else position
+    return position + value if wire_type == LENGTH_DELIMITED else position
 
 
 def _signed(bits: int) -> Callable[[int], int]:
@@ -309,8 +301,8 @@ _SPECIAL: dict[str, Callable[[Object], Any]] = {
     MACHINERY + "runtime.RawExtension": _raw_json,
     MACHINERY + "util.intstr.IntOrString": _int_or_string,
     MACHINERY + "api.resource.Quantity": lambda fields: fields.get("string", "0"),
-    _EXTENSIONS + "JSON": _raw_json,
-    _SCHEMA + "OrArray": lambda fields: fields.get("jSONSchemas") or fields.get("schema"),
-    _SCHEMA + "OrBool": lambda fields: fields.get("schema", fields.get("allows", False)),
-    _SCHEMA + "OrStringArray": lambda fields: fields.get("property") or fields.get("schema"),
+    EXTENSIONS + "JSON": _raw_json,
+    SCHEMA + "OrArray": lambda fields: fields.get("jSONSchemas") or fields.get("schema"),
+    SCHEMA + "OrBool": lambda fields: fields.get("schema", fields.get("allows", False)),
+    SCHEMA + "OrStringArray": lambda fields: fields.get("property") or fields.get("schema"),
 }

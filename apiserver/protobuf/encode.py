@@ -15,18 +15,8 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encoding.gojson import escape_like_go
 from minik8s.apiserver.protobuf._memo import Memo
-from minik8s.apiserver.protobuf.decode import (
-    _DOUBLE,
-    _EXTENSIONS,
-    _FIXED64,
-    _SCHEMA,
-    EPOCH,
-    MACHINERY,
-    MAGIC,
-    WRAPPERS,
-    fields_of,
-    message_name,
-)
+from minik8s.apiserver.protobuf._wire import DOUBLE, EXTENSIONS, FIXED64, SCHEMA
+from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS, fields_of, message_name
 from minik8s.componentbase.flags import duration
 from minik8s.componentbase.preemption import checkpoint, checkpointed
 from minik8s.etcd_raft.varint import encode_varint
@@ -127,14 +117,14 @@ def _writer(kind: str) -> Write:
         return _SPECIAL_WRITERS[kind]
     if kind.endswith(WRAPPERS):
         return _repeated_writer(1, "string")
-    if kind == _SCHEMA:  # it contains itself, so its writer is looked up on use
+    if kind == SCHEMA:  # it contains itself, so its writer is looked up on use
         return _write_schema
     return _message_writer(kind)
 
 
 def _write_schema(schema: Object) -> bytes:
     checkpoint()
-    return _message_writer(_SCHEMA)(schema)
+    return _message_writer(SCHEMA)(schema)
 
 
 @functools.cache
@@ -185,8 +175,8 @@ def _single_field_writer(message: str, name: str) -> Write:
 
 
 def _double_writer(number: int) -> Write:
-    tag = encode_varint(number << 3 | _FIXED64)
-    return lambda value: tag + _DOUBLE.pack(value)
+    tag = encode_varint(number << 3 | FIXED64)
+    return lambda value: tag + DOUBLE.pack(value)
 
 
 def _repeated_writer(number: int, kind: str) -> Write:
@@ -251,7 +241,7 @@ def _schema_or_list(item_kind: str) -> Write:
 
     def write(value: Any) -> bytes:
         if isinstance(value, dict):
-            return _sized(1, _message_writer(_SCHEMA)(value))
+            return _sized(1, _message_writer(SCHEMA)(value))
         return _repeated_writer(2, item_kind)(value) if isinstance(value, list) else b""
 
     return write
@@ -259,7 +249,7 @@ def _schema_or_list(item_kind: str) -> Write:
 
 def _schema_or_bool(value: Any) -> bytes:
     allows = _FIRST_VARINT + (b"\x00" if value is False else b"\x01")
-    return allows + _sized(2, _message_writer(_SCHEMA)(value)) if isinstance(value, dict) else allows
+    return allows + _sized(2, _message_writer(SCHEMA)(value)) if isinstance(value, dict) else allows
 
 
 def _quantity(value: Any) -> bytes:
@@ -277,8 +267,8 @@ _SPECIAL_WRITERS: dict[str, Write] = {
     MACHINERY + "runtime.RawExtension": _raw_json,
     MACHINERY + "util.intstr.IntOrString": _int_or_string,
     MACHINERY + "api.resource.Quantity": _quantity,
-    _EXTENSIONS + "JSON": _raw_json,
-    _SCHEMA + "OrArray": _schema_or_list(_SCHEMA),
-    _SCHEMA + "OrBool": _schema_or_bool,
-    _SCHEMA + "OrStringArray": _schema_or_list("string"),
+    EXTENSIONS + "JSON": _raw_json,
+    SCHEMA + "OrArray": _schema_or_list(SCHEMA),
+    SCHEMA + "OrBool": _schema_or_bool,
+    SCHEMA + "OrStringArray": _schema_or_list("string"),
 }

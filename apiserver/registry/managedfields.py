@@ -52,7 +52,7 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
         reset=dict.fromkeys(versions, not_written),
         only=_WRITTEN.get(key),
         convert=_converter(versions) if len(versions) > 1 else None,
-        is_redefined=strategy._is_redefined,
+        is_redefined=strategy.is_redefined,
     )
 
 
@@ -67,7 +67,7 @@ def _managed_versions(strategy: Strategy) -> dict[str, Resource]:
     Upstream knows every version in a CRD, served or not. It does not know core Events in events.k8s.io, or the reverse.
     """
     resource = strategy.resource
-    versions = strategy._defined_versions or served_versions(resource).values()
+    versions = strategy.defined_versions or served_versions(resource).values()
     return {version.api_version: version for version in versions if version.group == resource.group}
 
 

@@ -52,7 +52,7 @@ class Scaling:
     """Converts between a kind and its Scale. The default uses ``spec.replicas``; custom kinds override it."""
 
     replicas: Path = REPLICAS
-    _replicas_by_version: Mapping[str, Path | None] = {}
+    replicas_by_version: Mapping[str, Path | None] = {}
     """For a custom kind, ``replicas`` in each API version of its CRD; None in one without the subresource."""
 
     def show(self, obj: Object) -> Object:

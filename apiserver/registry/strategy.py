@@ -64,10 +64,10 @@ class Strategy:
     """Whether ``metadata.generation`` counts the changes of ``spec``."""
     has_versions = False
     """Whether objects may be stored in an older version than the current storage version."""
-    _is_redefined = False
+    is_redefined = False
     """For a custom kind, whether its CRD has changed, so that objects may be stored by an earlier schema."""
     scaling = Scaling()  # how the /scale subresource reads and writes this kind
-    _defined_versions: tuple[Resource, ...] = ()
+    defined_versions: tuple[Resource, ...] = ()
     """For a custom kind, every version in its CRD, served or not."""
 
     def __init__(self, resource: Resource) -> None:

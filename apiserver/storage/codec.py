@@ -53,7 +53,7 @@ class Codec:
         leading = {"kind": self.kind, "apiVersion": self.api_version, "metadata": metadata}
         return orjson.dumps({**leading, **obj, **leading})  # a key keeps its first place and its last value
 
-    def _encode_for_write(self, obj: Object) -> bytes:
+    def encode_for_write(self, obj: Object) -> bytes:
         """Encode an object that is about to be stored, and prepare whatever ``body`` will need for it."""
         value = self.encode(obj)
         if len(value) <= _MAX_JSON_BYTES or self._built_in_schema() is None:

@@ -254,7 +254,7 @@ class Store:
         stored = await self.get(key)
         return "" if stored is None else str(orjson.loads(stored.value).get("apiVersion", ""))
 
-    async def _holds(self, key: str, value: bytes) -> bool:
+    async def holds(self, key: str, value: bytes) -> bool:
         """Return whether writing ``value`` would leave the stored object as it is."""
         stored = await self.get(key)
         if stored is None:

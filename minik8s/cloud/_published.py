@@ -7,7 +7,7 @@ Each gets a relay container, like a load balancer. The relay's key is ``namespac
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud._docker import DockerCloud, Ports, internal_ips
 from minik8s.cloud.provider import CloudError
-from minik8s.cloud.services import ServiceController, _service_of, wants_balancer
+from minik8s.cloud.services import ServiceController, service_of, wants_balancer
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import Client, Controller, Informer, InformerFactory
 from minik8s.kubeclient.definitions import wait_established
@@ -53,7 +53,7 @@ class PortPublisher:
             self._controller.queue.add(key)
 
     def _slice_changed(self, endpoint_slice: Object) -> None:
-        for key in _service_of(endpoint_slice):
+        for key in service_of(endpoint_slice):
             self._controller.queue.add(f"{key}/{_NODE_PORTS}")
 
     async def _reconcile(self, key: str) -> None:

@@ -61,7 +61,7 @@ class ServiceController:
         self._services = informers.informer("v1", "services")
         self._nodes = informers.informer("v1", "nodes")
         self._slices = informers.informer("discovery.k8s.io/v1", "endpointslices")
-        self._slices.add_index("service", _service_of)
+        self._slices.add_index("service", service_of)
         self.controller = Controller("service", self.reconcile)
         self._backends: dict[str, frozenset[str]] = {}
         self._services.on(self._added, self._updated, self._deleted)
@@ -114,7 +114,7 @@ class ServiceController:
             self._nodes_changed(new)
 
     def _slice_changed(self, endpoint_slice: Object) -> None:
-        for key in _service_of(endpoint_slice):
+        for key in service_of(endpoint_slice):
             if key in self._backends:
                 self.controller.queue.add(key)
 
@@ -275,7 +275,7 @@ def _addresses(node: Object) -> Any:
     return (node.get("status") or {}).get("addresses"), node["metadata"].get("annotations")
 
 
-def _service_of(endpoint_slice: Object) -> list[str]:
+def service_of(endpoint_slice: Object) -> list[str]:
     name = (endpoint_slice["metadata"].get("labels") or {}).get(_SERVICE_LABEL)
     return [f"{endpoint_slice['metadata']['namespace']}/{name}"] if name else []
 

@@ -33,7 +33,7 @@ class ComponentState:
     remedy: str = ""
 
     @classmethod
-    def _of(cls, given: "ComponentState | str") -> "ComponentState":
+    def of(cls, given: "ComponentState | str") -> "ComponentState":
         """Convert a string, which is a state, or has all the fields as earlier releases joined them."""
         if not isinstance(given, str):
             return given

@@ -5,16 +5,17 @@ each. ``benchmarks/httpclient.py`` compares it with httpx.
 """
 
 import asyncio
-import select
 import ssl
 from collections.abc import AsyncGenerator
-from typing import Any, Protocol
+from typing import Any
 
-import httptools
-
-from minik8s.componentbase.net import keepalive, socketerror
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import tunnel
+from minik8s.kubeclient._connection import (
+    FRESH_SECONDS,
+    Channel,
+    Http1Connection,
+)
 from minik8s.kubeclient.wire import (
     CONNECT_TIMEOUT,
     ConnectError,
@@ -22,186 +23,19 @@ from minik8s.kubeclient.wire import (
     Exchange,
     ReadTimeout,
     Response,
-    ResponseReader,
     Transport,
-    TransportError,
 )
 
 _MAX_IDLE_CONNECTIONS = 64
 _IDLE_SECONDS = 60.0
-#: A connection used this recently is reused without polling it for a hang-up.
-_FRESH_SECONDS = 0.05
 #: How often to look for a renewed client certificate while connections are reused.
 _RENEWAL_CHECK_SECONDS = 1.0
 #: The limit on concurrent requests; further ones queue. Streams are long-lived and do not count.
 MAX_IN_FLIGHT = 64
 #: The limit on streams that connect at once. A thousand watches would keep other clients out of a restarted server.
 _MAX_CONNECTING_STREAMS = 16
-#: Buffered bytes of a stream at which reading pauses and resumes.
-_HIGH_WATER = 1 << 20
-_LOW_WATER = 1 << 18
-#: A connection is not reused after a stream of this size: its TLS buffers, at both ends, never shrink.
-_LARGE_STREAM = 1 << 16
 #: Seconds; event loops round shorter delays to zero.
 _TIMER_RESOLUTION = 0.001
-
-
-class _Exchange(Exchange):
-    """A response in progress, with the future on which its reader waits."""
-
-    __slots__ = ("error", "size", "streaming", "waiter")
-
-    def __init__(self, *, streaming: bool) -> None:
-        super().__init__()
-        self.streaming = streaming
-        self.size = 0
-        self.error: TransportError | None = None
-        self.waiter: asyncio.Future[None] | None = None
-
-    def wake(self) -> None:
-        if self.waiter is not None and not self.waiter.done():
-            self.waiter.set_result(None)
-
-    def fail(self, error: TransportError) -> None:
-        if not self.complete and self.error is None:
-            self.error = error
-            self.wake()
-
-    async def wait(self) -> None:
-        """Wait until the response completes or fails or, when streaming, until more data arrives."""
-        self.waiter = asyncio.get_running_loop().create_future()
-        try:
-            await self.waiter
-        finally:
-            self.waiter = None
-
-
-class _Channel(Protocol):
-    """What carries one request: an HTTP/1.1 connection, or a stream of :mod:`.http2`."""
-
-    last_activity: float
-
-    def send(self, request: bytes, *, streaming: bool) -> _Exchange: ...
-
-    def on_consumed(self, exchange: _Exchange, chunk: bytes) -> None: ...
-
-    def abort(self, error: TransportError) -> None: ...
-
-
-class _Connection(ResponseReader, asyncio.Protocol):
-    """An asyncio HTTP connection that carries one request at a time."""
-
-    def __init__(self, pool: "HttpClient") -> None:
-        super().__init__()
-        self._pool = pool
-        self._transport: Any = None
-        self._paused = False
-        self._received = 0  # the bytes of the current response
-        self.closed = False
-        self.last_activity = 0.0
-        self.context: ssl.SSLContext | None = None  # with which it was opened
-
-    # --- the transport ------------------------------------------------------------------------------------------
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = transport
-        keepalive.guard_requests(transport.get_extra_info("socket"))
-
-    def data_received(self, data: bytes) -> None:
-        self.last_activity = self._pool.clock()
-        try:
-            self._parser.feed_data(data)
-        except httptools.HttpParserError as error:
-            self.abort(ConnectionBroken.malformed(error))
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        self.closed = True
-        self._pool.forget(self)
-        exchange = self._exchange
-        if exchange is None:
-            return
-        if exc is not None:
-            exchange.fail(ConnectionBroken(socketerror.reason(exc)))
-        elif not self._finish_at_eof():
-            exchange.fail(ConnectionBroken.closed_by_server())
-
-    # --- the parser ---------------------------------------------------------------------------------------------
-
-    def on_headers_complete(self) -> None:
-        super().on_headers_complete()
-        if self._exchange is not None and self._exchange.streaming:
-            self._exchange.wake()
-
-    def on_body(self, body: bytes) -> None:
-        exchange = self._exchange
-        if exchange is None:
-            return
-        exchange.chunks.append(body)
-        self._received += len(body)
-        if exchange.streaming:
-            exchange.size += len(body)
-            if exchange.size > _HIGH_WATER and not self._paused:
-                self._transport.pause_reading()
-                self._paused = True
-            exchange.wake()
-
-    def _finish(self) -> None:
-        exchange = self._exchange
-        self._exchange = None
-        assert exchange is not None
-        exchange.complete = True
-        exchange.wake()
-        stays_open = self._parser.should_keep_alive() and not self._until_close and not self.closed
-        was_large_stream = exchange.streaming and self._received > _LARGE_STREAM
-        if stays_open and not was_large_stream:
-            self._pool.release(self)
-        else:
-            self.close()
-
-    # --- the caller ---------------------------------------------------------------------------------------------
-
-    def hung_up(self) -> bool:
-        """Return whether the server has closed the connection. Polls the socket, since a busy event loop may not have
-        noticed yet.
-        """
-        if self.closed or self._transport.is_closing():
-            return True
-        if (sock := self._transport.get_extra_info("socket")) is None:  # a simulated connection
-            return False
-        if sock.fileno() < 0:
-            return True
-        poller = select.poll()
-        poller.register(sock.fileno(), getattr(select, "POLLRDHUP", select.POLLHUP))
-        return bool(poller.poll(0))
-
-    def send(self, request: bytes, *, streaming: bool) -> _Exchange:
-        exchange = _Exchange(streaming=streaming)
-        self._exchange = exchange
-        self._until_close = False
-        self._received = 0
-        self.last_activity = self._pool.clock()
-        self._transport.write(request)
-        return exchange
-
-    def on_consumed(self, exchange: _Exchange, chunk: bytes) -> None:
-        """Account for a chunk that the reader consumed, and resume reading below the low-water mark."""
-        exchange.size -= len(chunk)
-        if self._paused and exchange.size < _LOW_WATER:
-            self._paused = False
-            if not self.closed:
-                self._transport.resume_reading()
-
-    def abort(self, error: TransportError) -> None:
-        exchange = self._exchange
-        self._exchange = None
-        if exchange is not None:
-            exchange.fail(error)
-        self.closed = True
-        self._transport.abort()
-
-    def close(self) -> None:
-        self.closed = True
-        self._transport.close()
 
 
 class HttpClient(Transport):
@@ -209,8 +43,8 @@ class HttpClient(Transport):
 
     def __init__(self, *args: Any, proxy_url: str = "", **kwargs: Any) -> None:
         super().__init__(*args, proxy_url=proxy_url, **kwargs)
-        self._idle: list[_Connection] = []
-        self._open: set[_Connection] = set()
+        self._idle: list[Http1Connection] = []
+        self._open: set[Http1Connection] = set()
         self._closed = False
         self._current_context: ssl.SSLContext | None = None
         self._context_checked = 0.0
@@ -277,23 +111,23 @@ class HttpClient(Transport):
 
     # --- connections --------------------------------------------------------------------------------------------
 
-    def release(self, connection: _Connection) -> None:
+    def release(self, connection: Http1Connection) -> None:
         if self._closed or len(self._idle) >= _MAX_IDLE_CONNECTIONS:
             connection.close()
         else:
             self._idle.append(connection)
 
-    def forget(self, connection: _Connection) -> None:
+    def forget(self, connection: Http1Connection) -> None:
         self._open.discard(connection)
         if connection in self._idle:
             self._idle.remove(connection)
 
-    async def _acquire(self) -> _Channel:
+    async def _acquire(self) -> Channel:
         if self._closed:
             raise ConnectError("the client is closed")
         return self._reuse() or await self._dial()
 
-    def _reuse(self) -> _Connection | None:
+    def _reuse(self) -> Http1Connection | None:
         """Return an idle connection. One with an outdated certificate is closed, since that will expire."""
         now = self.clock()
         if self._idle:
@@ -304,7 +138,7 @@ class HttpClient(Transport):
             if connection.closed:
                 continue
             idle = now - connection.last_activity
-            is_alive = idle < _FRESH_SECONDS or (idle < _IDLE_SECONDS and not connection.hung_up())
+            is_alive = idle < FRESH_SECONDS or (idle < _IDLE_SECONDS and not connection.hung_up())
             if is_alive and connection.context is self._current_context:
                 return connection
             connection.close()
@@ -315,10 +149,10 @@ class HttpClient(Transport):
             self._current_context = self._context()
             self._context_checked = now
 
-    def _new_connection(self) -> _Connection:
-        return _Connection(self)
+    def _new_connection(self) -> Http1Connection:
+        return Http1Connection(self)
 
-    async def _dial(self) -> _Connection:
+    async def _dial(self) -> Http1Connection:
         if self._closed:
             raise ConnectError("the client is closed")
         # A server that is being replaced drops new connections. Nothing was sent yet, so one retry is safe.
@@ -332,7 +166,7 @@ class HttpClient(Transport):
                 raise
         return await self._connect()
 
-    async def _connect(self) -> _Connection:
+    async def _connect(self) -> Http1Connection:
         try:
             context = self._context() if self._context else None
             self._current_context = context
@@ -362,7 +196,7 @@ async def route(proxy_url: str, host: str, port: int) -> dict[str, Any]:
 class _Watchdog:
     """Aborts a connection that receives nothing for ``timeout`` seconds. None disables it."""
 
-    def __init__(self, connection: _Channel, timeout: float | None) -> None:
+    def __init__(self, connection: Channel, timeout: float | None) -> None:
         self._connection = connection
         self._timeout = timeout
         self._timer = asyncio.get_running_loop().call_later(timeout, self._check) if timeout is not None else None

@@ -17,12 +17,13 @@ from minik8s.componentbase.http2.connection import Connection, Stream
 from minik8s.componentbase.http2.frames import ConnectionFailed, ErrorCode, StreamFailed
 from minik8s.componentbase.http2.table import Field
 from minik8s.componentbase.net import socketerror
-from minik8s.kubeclient.http import _FRESH_SECONDS, _HIGH_WATER, HttpClient, _Channel, _Connection, _Exchange
+from minik8s.kubeclient._connection import FRESH_SECONDS, HIGH_WATER, AsyncExchange, Channel, Http1Connection
+from minik8s.kubeclient.http import HttpClient
 from minik8s.kubeclient.wire import ConnectError, ConnectionBroken, Exchange, ReadTimeout, Response, TransportError
 
 _SETTINGS = {
     frames.ENABLE_PUSH: 0,
-    frames.INITIAL_WINDOW_SIZE: _HIGH_WATER,
+    frames.INITIAL_WINDOW_SIZE: HIGH_WATER,
     frames.MAX_FRAME_SIZE: 256 * 1024,
     frames.MAX_HEADER_LIST_SIZE: 1 << 20,
 }
@@ -68,7 +69,7 @@ class Http2Client(HttpClient):
                 if resends == _MAX_RESENDS:
                     raise
 
-    async def _acquire(self) -> _Channel:
+    async def _acquire(self) -> Channel:
         if stream := self._free_stream():
             return stream
         is_dialer = False
@@ -92,7 +93,7 @@ class Http2Client(HttpClient):
         now = self.clock()
         self._check_renewal(now)
         for session in list(self.sessions):
-            is_fresh = now - session.last_received < _FRESH_SECONDS
+            is_fresh = now - session.last_received < FRESH_SECONDS
             is_alive = not session.socket.closed and (is_fresh or not session.socket.hung_up())
             if not is_alive or session.socket.context is not self._current_context:
                 session.retire()
@@ -100,7 +101,7 @@ class Http2Client(HttpClient):
                 return _RequestStream(session)
         return None
 
-    async def _connect_either(self) -> _Channel:
+    async def _connect_either(self) -> Channel:
         """Return an HTTP/1.1 connection or the first stream of an HTTP/2 connection, as the server chooses."""
         socket = await super()._acquire()
         assert isinstance(socket, _Socket)
@@ -111,7 +112,7 @@ class Http2Client(HttpClient):
             self.sessions.append(socket.session)
         return _RequestStream(socket.session)
 
-    def _new_connection(self) -> _Connection:
+    def _new_connection(self) -> Http1Connection:
         return _Socket(self)
 
 
@@ -121,7 +122,7 @@ def _offering_http2(context: Callable[[], ssl.SSLContext]) -> ssl.SSLContext:
     return current
 
 
-class _Socket(_Connection):
+class _Socket(Http1Connection):
     """A connection of the pool. If the server chooses HTTP/2, a session reads and writes in its place."""
 
     _pool: Http2Client
@@ -202,16 +203,16 @@ class _RequestStream(Stream):
 
     __slots__ = ("exchange", "last_activity")
     connection: _Session
-    exchange: _Exchange
+    exchange: AsyncExchange
 
     def __init__(self, session: _Session) -> None:
         super().__init__(session, session.next_id)
         session.next_id += 2
         self.last_activity = session.loop.time()
 
-    def send(self, request: bytes, *, streaming: bool) -> _Exchange:
+    def send(self, request: bytes, *, streaming: bool) -> AsyncExchange:
         session = self.connection
-        self.exchange = _Exchange(streaming=streaming)
+        self.exchange = AsyncExchange(streaming=streaming)
         if session.is_retired:
             self.exchange.fail(ConnectError(str(session.error or ConnectionBroken.closed_by_server())))
             return self.exchange
@@ -228,7 +229,7 @@ class _RequestStream(Stream):
             session.retire()
         return self.exchange
 
-    def on_consumed(self, exchange: _Exchange, chunk: bytes) -> None:
+    def on_consumed(self, exchange: AsyncExchange, chunk: bytes) -> None:
         if exchange.error is None:
             self.consumed(len(chunk))
 

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from minik8s.simulation.plugin import _start
+from minik8s.simulation._start import start_cluster
 
 if TYPE_CHECKING:
     from minik8s.simulation.cluster import SimulatedCluster
@@ -22,7 +22,7 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
         arguments["nodes"] = shape.get("nodes", 1) + shape.get("hollow_nodes", 0)
         key = repr(sorted(arguments.items()))
         if key not in started:  # the tests share it, so only the same selection repeats a run
-            started[key] = _start(request.config, arguments, list(request.config.invocation_params.args))
+            started[key] = start_cluster(request.config, arguments, list(request.config.invocation_params.args))
         return started[key]
 
     yield get

@@ -2,7 +2,7 @@
 
 They live in real time. For a second after each exchange with one, virtual time therefore runs no faster than real
 time, and while one is connected it also passes when the test does not wait. Such a run cannot be repeated exactly.
-While one is attached, or may still be starting, a test's timeouts last as long in real time (``_waits_for_program``).
+While one is attached, or may still be starting, a test's timeouts last as long in real time (``waits_for_program``).
 """
 
 import asyncio
@@ -59,7 +59,7 @@ class Bridge:
         self._driver.start()
         self._initial_threads_and_children = _threads_and_children()
 
-    def _waits_for_program(self, deadline: float) -> bool:
+    def waits_for_program(self, deadline: float) -> bool:
         """Return whether a wait that has timed out in virtual time should go on, for the sake of a real program.
 
         It should while a program is attached and the real ``deadline`` has not passed; virtual time then keeps pace

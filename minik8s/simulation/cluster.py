@@ -50,23 +50,23 @@ class SimulatedCluster(Cluster):
             raise ValueError(f"start={start} has no time zone: give it one, such as tzinfo=UTC")
         #: A line for each write, fault and restart so far.
         self.trace: list[str] = []
-        self._simulation = Simulation(seed, Topology(nodes, etcd, apiservers), start=start, trace=self.trace.append)
+        self.simulation = Simulation(seed, Topology(nodes, etcd, apiservers), start=start, trace=self.trace.append)
         self._random = Random(f"{seed}/names")
-        self._background = _SimulationDriver(self._simulation)  # type: ignore[assignment]
-        self._kept = _Folder(self._simulation.folder)  # type: ignore[assignment]
+        self._background = _SimulationDriver(self.simulation)  # type: ignore[assignment]
+        self._kept = _Folder(self.simulation.folder)  # type: ignore[assignment]
         self.namespace = "default"
         self.own = None
-        self.client = self._simulation.client
+        self.client = self.simulation.client
         self.client.on_warning = partial(print_warnings, set())
-        self.objects = _Objects(self.client, str(self._simulation.folder / "discovery"), self._waits_for_program)
+        self.objects = _Objects(self.client, str(self.simulation.folder / "discovery"), self._waits_for_program)
         self.since = _Reporter(self)
 
     def close(self) -> None:
         """Stop the cluster and remove its files. Raises a Violation that no call has raised yet."""
         if (bridge := self.__dict__.pop("_bridge", None)) is not None:
             bridge.close()
-        self._simulation.close()
-        self._simulation.raise_deferred()
+        self.simulation.close()
+        self.simulation.raise_deferred()
 
     # -- time --
 
@@ -83,14 +83,14 @@ class SimulatedCluster(Cluster):
     def settle(self) -> None:
         """Run until every controller has done its work and rests. Raises Violation if that takes 15 virtual minutes."""
         __tracebackhide__ = True
-        self.run(self._simulation.settle())
+        self.run(self.simulation.settle())
 
     def wait_until(self, holds: Callable[[], Any], timeout: float = 30.0, what: str = "") -> Any:
         """Poll ``holds`` and return its first true result. Exceptions count as false. Raises NotInTime after
         ``timeout`` virtual seconds, or, while a real program is attached, after as many real ones.
         """
         __tracebackhide__ = True
-        loop = self._simulation.loop
+        loop = self.simulation.loop
         began = loop.now
         real_deadline = time.monotonic() + timeout
         while True:
@@ -113,7 +113,7 @@ class SimulatedCluster(Cluster):
     @cached_property
     def clock(self) -> Clock:
         """The cluster's wall clock. ``advance`` makes it jump, as on a real cluster; ``sleep`` lets the time pass."""
-        return _Clock(self._simulation)
+        return _Clock(self.simulation)
 
     @contextlib.contextmanager
     def fresh_namespace(self, name: str = "test") -> Iterator[str]:
@@ -134,19 +134,19 @@ class SimulatedCluster(Cluster):
     @property
     def components(self) -> Names:
         """The names of the simulated processes, such as ``apiserver-0``, ``scheduler`` and ``kubelet-hollow-1``."""
-        return list(self._simulation.components)
+        return list(self.simulation.components)
 
     def _component(self, name: str) -> Component:
-        if name not in self._simulation.components:
+        if name not in self.simulation.components:
             raise ClusterError(f"there is no {name}; the components are {', '.join(self.components)}")
-        return self._simulation.components[name]
+        return self.simulation.components[name]
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
         """Send a signal to a component, and return which of its runs got it. One that exits restarts after a second."""
         target = self._component(component)
         if not target.running:
             raise ClusterError(f"{component} is not running; the components are {', '.join(self.components)}")
-        self._simulation.note(f"kill {component} with {signal.Signals(number).name}")
+        self.simulation.note(f"kill {component} with {signal.Signals(number).name}")
         self._call(lambda: target.signal(number))
         return target.runs
 
@@ -162,7 +162,7 @@ class SimulatedCluster(Cluster):
     def partition(self, *components: str) -> Iterator[None]:
         """Cut some components off from all others during the block. The test itself still reaches the API server."""
         names = [self._component(name).name for name in components]
-        heal = self._call(lambda: self._simulation.isolate(*names))
+        heal = self._call(lambda: self.simulation.isolate(*names))
         try:
             yield
         finally:
@@ -173,7 +173,7 @@ class SimulatedCluster(Cluster):
         """Let the seed inject faults during the block. The test's own calls may then fail, like any client's."""
         if unknown := [kind for kind in kinds if kind not in KINDS]:
             raise ValueError(f"there is no fault {unknown[0]!r}; the kinds are {', '.join(KINDS)}")
-        injected = self._simulation.faults.injected(kinds)
+        injected = self.simulation.faults.injected(kinds)
         self.run(injected.__aenter__())
         try:
             yield
@@ -195,7 +195,7 @@ class SimulatedCluster(Cluster):
     def log_file(self, component: str) -> Path:
         """Write a component's log so far to a file, and return its path."""
         text = self.logs(self._component(component).name)
-        path = self._simulation.folder / f"{component}.log"
+        path = self.simulation.folder / f"{component}.log"
         path.write_text(text)
         return path
 
@@ -203,10 +203,10 @@ class SimulatedCluster(Cluster):
 
     @cached_property
     def _bridge(self) -> Bridge:
-        return self._call(lambda: Bridge(self._simulation, self._simulation.folder / "bridge"))
+        return self._call(lambda: Bridge(self.simulation, self.simulation.folder / "bridge"))
 
     def _waits_for_program(self, real_deadline: float) -> bool:
-        return "_bridge" in self.__dict__ and self._bridge._waits_for_program(real_deadline)
+        return "_bridge" in self.__dict__ and self._bridge.waits_for_program(real_deadline)
 
     @property
     def kubeconfig(self) -> Path:  # type: ignore[override]
@@ -220,7 +220,7 @@ class SimulatedCluster(Cluster):
 
     @cached_property
     def _store(self) -> Client:
-        return Client(Config(self._simulation.topology.store_urls[0]), user_agent="mk8s-snapshot")
+        return Client(Config(self.simulation.topology.store_urls[0]), user_agent="mk8s-snapshot")
 
     @property
     def home(self) -> NoReturn:
@@ -257,15 +257,15 @@ class _SimulationDriver:
     """Runs the coroutines of :class:`Cluster`'s methods in the simulation, in place of its background loop."""
 
     def __init__(self, simulation: Simulation) -> None:
-        self._simulation = simulation
+        self.simulation = simulation
 
     def run(self, work: Coroutine[Any, Any, _T]) -> _T:
         __tracebackhide__ = True
         try:
-            result = self._simulation.run(work)
+            result = self.simulation.run(work)
         except EXPECTED as error:
             raise error.with_traceback(None) from None  # point the traceback at the test's line
-        self._simulation.raise_deferred()
+        self.simulation.raise_deferred()
         return result
 
     def spawn(self, work: Coroutine[Any, Any, Any]) -> None:
@@ -280,17 +280,17 @@ class _Clock(Clock):
     """The simulated wall clock."""
 
     def __init__(self, simulation: Simulation) -> None:
-        self._simulation = simulation
+        self.simulation = simulation
 
     def now(self) -> datetime:
-        loop = self._simulation.loop
+        loop = self.simulation.loop
         return datetime.fromtimestamp(loop.epoch + loop.now, UTC)
 
     def advance(self, **by: float) -> datetime:
         step = timedelta(**by).total_seconds()
         if step < 0:
             raise ValueError("the cluster's clock cannot move back: existing timestamps would lie in the future")
-        self._simulation.jump(step)
+        self.simulation.jump(step)
         return self.now()
 
 
@@ -301,7 +301,7 @@ class _Reporter(FailureReporter):
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._trace = cluster.trace
-        self._seed = cluster._simulation.seed
+        self._seed = cluster.simulation.seed
         self._first = len(cluster.trace)
 
     def sections(self) -> list[tuple[str, str]]:

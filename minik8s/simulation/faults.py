@@ -44,7 +44,7 @@ class Faults:
         self._loop = site.loop
         self._network = site.network
         self._traffic = traffic
-        self._note = note
+        self.note = note
         self._random = Random(f"{site.seed}/faults")
         self._weights = {kind: self._random.random() ** 2 + 0.05 for kind in KINDS}
         self._components = {component.name: component for component in components}
@@ -118,7 +118,7 @@ class Faults:
         """Trace a fault, and schedule its end. Short faults are more common than long ones."""
         seconds = max_seconds * math.exp(-4 * self._random.random() ** 2)
 
-        self._note(f"fault {description} for {seconds:.3f} s")
+        self.note(f"fault {description} for {seconds:.3f} s")
         self._active[self.count, description] = repair
         self._loop.call_later(seconds, self._end, (self.count, description), context=Context())
 
@@ -183,10 +183,10 @@ class Faults:
         """Lose the response to the write in flight, or reset all of the victim's connections."""
         if request is not None and self._random.random() < 0.5:
             # The request is already on its way, so it is applied, but its sender never learns that.
-            self._note(f"fault lose the response to {request.socket.host.name}'s {request.method} {request.target}")
+            self.note(f"fault lose the response to {request.socket.host.name}'s {request.method} {request.target}")
             request.socket.lose_response()
             return
-        self._note(f"fault reset the connections of {victim.name}")
+        self.note(f"fault reset the connections of {victim.name}")
         for socket in list(victim.process.sockets):
             if isinstance(socket, asyncio.Transport):
                 socket.reset()

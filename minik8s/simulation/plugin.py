@@ -1,14 +1,11 @@
 """The pytest plugin for simulated clusters. Every pytest run loads it, so it imports nothing until a test needs one."""
 
-import os
-import shlex
-import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from minik8s import USE_WSL
+from minik8s.simulation._start import start_cluster
 from minik8s.testing.plugin import providing
 
 if TYPE_CHECKING:
@@ -39,22 +36,6 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.import_plugin("minik8s.simulation._override")
 
 
-def _start(config: pytest.Config, arguments: dict[str, Any], selection: list[str]) -> "SimulatedCluster":
-    """Start a cluster whose violations name the pytest command that runs ``selection`` with its seed."""
-    if sys.platform == "win32":
-        pytest.fail(USE_WSL, pytrace=False)
-    from minik8s.simulation.cluster import SimulatedCluster
-
-    if (seed := config.getoption("--mk8s-seed")) is not None:
-        arguments = {**arguments, "seed": seed}
-    cluster = SimulatedCluster(**arguments)
-    hash_seed = os.environ.get("PYTHONHASHSEED", "")
-    prefix = [f"PYTHONHASHSEED={hash_seed}"] if hash_seed.isdecimal() else []
-    seeding = f"--mk8s-seed={cluster._simulation.seed}"
-    cluster._simulation.repeat = shlex.join([*prefix, "pytest", *selection, seeding])
-    return cluster
-
-
 @pytest.fixture
 def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedCluster]":
     """A new cluster for this test alone, in virtual time, with the methods of the ``cluster`` fixture."""
@@ -65,7 +46,7 @@ def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedClus
         pytest.fail(
             f"@pytest.mark.simulation takes the keywords {', '.join(_ARGUMENTS)}, not {unexpected}", pytrace=False
         )
-    cluster = _start(request.config, arguments, [str(request.config.cwd_relative_nodeid(request.node.nodeid))])
+    cluster = start_cluster(request.config, arguments, [str(request.config.cwd_relative_nodeid(request.node.nodeid))])
     with cluster, providing(request.config, cluster):
         yield cluster
 

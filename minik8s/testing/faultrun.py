@@ -45,10 +45,10 @@ class FaultRun:
         with contextlib.suppress(ApiError, TransportError):  # the test has stopped the API server, which forgets them
             self._cluster.faults.clear()
 
-    def _injected(self) -> int:
+    def count_injected(self) -> int:
         """Return how many faults have struck. An API server that is down, or was restarted, has forgotten its own."""
         try:
-            return sum(status["injected"] for status in self._cluster.faults._call("GET"))
+            return self._cluster.faults.count_injected()
         except (ApiError, TransportError):
             return 0
 

@@ -152,5 +152,9 @@ class Faults:
     def _add(self, fault: str, kind: str, match: dict[str, Any]) -> FaultRule:
         return FaultRule(self._call, {"fault": fault, "kind": kind, **match})
 
+    def count_injected(self) -> int:
+        """Return how many faults the API servers have injected since they started."""
+        return sum(status["injected"] for status in self._call("GET"))
+
     def _call(self, method: str, paths: str | Sequence[str] = "", body: object = None) -> list[Any]:
         return self._run(self._client.call(method, paths, body))

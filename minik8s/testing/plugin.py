@@ -443,7 +443,9 @@ def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") 
             test = f"{os.path.relpath(item.path, item.config.invocation_params.dir)}::{item.nodeid.partition('::')[2]}"
             report.sections.append(("injected faults", run.report(test)))
         if _seed(item.config) is not None:
-            report.mk8s_faults = run._injected()  # an attribute of the report also crosses pytest-xdist's processes
+            report.mk8s_faults = (
+                run.count_injected()
+            )  # an attribute of the report also crosses pytest-xdist's processes
         run.stop()
     if sys.platform != "linux" and getattr(cluster, "own", None):
         report.mk8s_hollow = cluster.own.spec.hollow_nodes > 0

@@ -37,7 +37,7 @@ disable_warnings = no-data-collected, already-imported, include-ignored, trace-c
 @contextlib.contextmanager
 def measured() -> Iterator[None]:
     """Measure the processes that start in the block, and then print the coverage of each package."""
-    for directory in (_DIRECTORY, _save_before_kill._UNSAVED):
+    for directory in (_DIRECTORY, _save_before_kill.UNSAVED):
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)
     shutil.copy(_save_before_kill.__file__, _PLUGIN)

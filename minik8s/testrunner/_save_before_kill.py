@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 #: Has a file for each measured process, named by its pid. The process deletes it when it has saved on request.
-_UNSAVED = Path(sys.prefix, "unsaved-coverage")
+UNSAVED = Path(sys.prefix, "unsaved-coverage")
 _SAVE_SIGNAL = signal.SIGURG  # other processes ignore it
 _SAVE_TIMEOUT = 5.0
 
@@ -23,7 +23,7 @@ def coverage_init(_registry: object, _options: object) -> None:
     """Prepare this process to save on request, and to make that request. coverage.py calls it again after a fork."""
     with contextlib.suppress(OSError, ValueError):  # as another user, or outside the main thread
         signal.signal(_SAVE_SIGNAL, _save)
-        (_UNSAVED / str(os.getpid())).touch()
+        (UNSAVED / str(os.getpid())).touch()
     if os.kill.__module__ == __name__:
         return
     os.kill = _saving_first(os.kill, int)
@@ -36,7 +36,7 @@ def _save(_number: int, _frame: object) -> None:
 
     if measurement := coverage.Coverage.current():
         measurement.save()
-    (_UNSAVED / str(os.getpid())).unlink(missing_ok=True)
+    (UNSAVED / str(os.getpid())).unlink(missing_ok=True)
 
 
 def _pid_of(pidfd: int) -> int:
@@ -45,7 +45,7 @@ def _pid_of(pidfd: int) -> int:
 
 def _saving_first(send: Callable[..., None], pid_of: Callable[[int], int]) -> Callable[..., None]:
     def send_signal(target: int, number: int, *rest: object) -> None:
-        if number == signal.SIGKILL and (unsaved := _UNSAVED / str(pid_of(target))).exists():
+        if number == signal.SIGKILL and (unsaved := UNSAVED / str(pid_of(target))).exists():
             deadline = time.monotonic() + _SAVE_TIMEOUT  # a paused process cannot answer
             send(target, _SAVE_SIGNAL)
             while unsaved.exists() and time.monotonic() < deadline:

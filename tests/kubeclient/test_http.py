@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from minik8s.componentbase.world import World, enter
-from minik8s.kubeclient.http import _FRESH_SECONDS, _MAX_CONNECTING_STREAMS, HttpClient
+from minik8s.kubeclient._connection import _FRESH_SECONDS
+from minik8s.kubeclient.http import _MAX_CONNECTING_STREAMS, HttpClient
 from minik8s.kubeclient.wire import ConnectError, ConnectionBroken, ReadTimeout, Response, TransportError
 from tests.kubeclient.scripted import OK, Script, Server, saying
 from tests.steady import steady

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.apiserver.http2.connection import Http2Settings
 from minik8s.componentbase.net.relay import join
-from minik8s.kubeclient import Client, Config, http
+from minik8s.kubeclient import Client, Config, _connection, http
 from minik8s.kubeclient.http2 import Http2Client
 from minik8s.kubeclient.wire import ConnectError, ConnectionBroken, ReadTimeout
 from tests.apiserver.harness import Pki
@@ -74,7 +74,7 @@ async def test_streams_and_requests_share_connections_as_far_as_the_server_allow
 
 
 async def test_a_slow_watch_holds_up_no_other(pki):
-    size = 3 * http._HIGH_WATER
+    size = 3 * _connection.HIGH_WATER
     async with connected(pki) as (client, served):
         slow = client.stream(f"/bytes/{size}")
         first = await anext(slow)

@@ -203,9 +203,9 @@ class ConvertedCacher(Cacher):
                 try:
                     await (self._load() if self._stale else self._apply_pending())
                 except StatusError:
-                    self._is_incomplete = True
+                    self.is_incomplete = True
                     raise
-            self._is_incomplete = False
+            self.is_incomplete = False
 
     async def _load(self) -> None:
         """Convert all objects. The target stays stale if this fails or is cancelled, or if the source is reset."""
@@ -286,8 +286,8 @@ class ConvertingStore(Store):
     async def version(self, key: str) -> str:
         return await self._store.version(key)
 
-    async def _holds(self, key: str, value: bytes) -> bool:
-        return await self._store._holds(key, await self._to_store(value))
+    async def holds(self, key: str, value: bytes) -> bool:
+        return await self._store.holds(key, await self._to_store(value))
 
     async def in_own_version(self, obj: Object) -> Object:
         (converted,) = await self._convert([obj], self._codec.api_version)

@@ -15,7 +15,7 @@ class ConversionFailed(Exception):
     """Raised when a conversion webhook fails or returns invalid objects."""
 
 
-class _InvalidObjects(ConversionFailed):
+class InvalidObjects(ConversionFailed):
     """The webhook reported success, but returned the wrong number of objects or an invalid one."""
 
 
@@ -35,7 +35,7 @@ def parse_response(answer: Any, review: Object) -> list[Object]:
     request = review["request"]
     objects = _converted_objects(answer, review["apiVersion"], request["uid"])
     if len(objects) != len(request["objects"]):
-        raise _InvalidObjects(f"returned {len(objects)} objects, expected {len(request['objects'])}")
+        raise InvalidObjects(f"returned {len(objects)} objects, expected {len(request['objects'])}")
     pairs = zip(request["objects"], objects, strict=True)
     return [_check_converted(before, after, request["desiredAPIVersion"], i) for i, (before, after) in enumerate(pairs)]
 
@@ -68,17 +68,17 @@ def _check_converted(original: Object, converted: Any, api_version: str, index: 
     prefix = f"returned invalid converted object at index {index}: "
     if not isinstance(converted, dict) or converted.get("apiVersion") != api_version:
         received = converted.get("apiVersion") if isinstance(converted, dict) else None
-        raise _InvalidObjects(f"{prefix}invalid groupVersion (expected {api_version}, received {received})")
+        raise InvalidObjects(f"{prefix}invalid groupVersion (expected {api_version}, received {received})")
     if converted.get("kind") != original["kind"]:
-        raise _InvalidObjects(f"{prefix}invalid kind (expected {original['kind']}, received {converted.get('kind')})")
+        raise InvalidObjects(f"{prefix}invalid kind (expected {original['kind']}, received {converted.get('kind')})")
     metadata = converted.get("metadata")
     old = original["metadata"]
     if not isinstance(metadata, dict):
-        raise _InvalidObjects(f"{prefix}missing metadata in converted object")
+        raise InvalidObjects(f"{prefix}missing metadata in converted object")
 
     for field, label in _IDENTITY_FIELDS:
         if metadata.get(field, "") != old.get(field, ""):
-            raise _InvalidObjects(
+            raise InvalidObjects(
                 f"{prefix}must have the same {label}: {old.get(field, '')} != {metadata.get(field, '')}"
             )
     restored = {k: v for k, v in old.items() if k not in ("labels", "annotations")}
@@ -87,8 +87,8 @@ def _check_converted(original: Object, converted: Any, api_version: str, index: 
         if not values:
             continue
         if not isinstance(values, dict) or not all(isinstance(text, str) for text in values.values()):
-            raise _InvalidObjects(f"{prefix}invalid metadata.{field} in converted object")
+            raise InvalidObjects(f"{prefix}invalid metadata.{field} in converted object")
         if values != old.get(field) and (field_errors := validator(values, f"metadata.{field}")):
-            raise _InvalidObjects(prefix + aggregate(map(str, field_errors)))
+            raise InvalidObjects(prefix + aggregate(map(str, field_errors)))
         restored[field] = values
     return {**converted, "metadata": restored}

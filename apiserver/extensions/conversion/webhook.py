@@ -7,7 +7,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.conversion.review import (
     ConversionFailed,
-    _InvalidObjects,
+    InvalidObjects,
     build_review,
     parse_response,
 )
@@ -42,7 +42,7 @@ class WebhookConverter:
             )
             answer: Any = await self._client.ask(self._config["clientConfig"], review, _TIMEOUT_SECONDS)
             return parse_response(answer, review)
-        except _InvalidObjects as error:
+        except InvalidObjects as error:
             raise StatusError(500, "", f"{webhook} {error}") from None
         except (CallFailed, ConversionFailed) as error:
             raise StatusError(500, "", f"{webhook} failed: {error}") from None

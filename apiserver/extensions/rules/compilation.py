@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apimachinery.validation.rules import struct
 from minik8s.apiserver.extensions.rules.costs import Costs, elements
-from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode, _root_node, evaluate_rules, has_rules
+from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode, evaluate_rules, has_rules, root_node
 from minik8s.apiserver.extensions.schema.reporting import limit_errors
 
 
@@ -23,7 +23,7 @@ def validate_rules(schema: Object, path: str) -> list[FieldError]:
     if not has_rules(schema):
         return []
     costs = Costs()
-    node = _root_node(orjson.dumps(schema))
+    node = root_node(orjson.dumps(schema))
     errors = [*_validate_node(node, schema, Path().field(path), "", 1, costs), *costs.total_errors(path)]
     return errors or limit_errors(_invalid_defaults(node, schema, Path().field(path), Budget()))
 

@@ -73,7 +73,7 @@ class RuleNode:
 
 
 @expiring_cache(8)
-def _root_node(encoded_schema: bytes) -> RuleNode:
+def root_node(encoded_schema: bytes) -> RuleNode:
     """Return a schema's rules. They are kept briefly, so that objects use what was compiled to validate their CRD."""
     schema = orjson.loads(encoded_schema)
     return RuleNode(schema, schema, Types(), resource=True)
@@ -103,7 +103,7 @@ class Rules:
     """Validates objects against the CEL rules of one schema."""
 
     def __init__(self, schema: Object) -> None:
-        self.root = _root_node(orjson.dumps(schema))
+        self.root = root_node(orjson.dumps(schema))
         self._node = Node(schema)
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:

@@ -8,7 +8,7 @@ from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
-from minik8s.apiserver.handlers.delete import _check_preconditions, check_options, delete_object
+from minik8s.apiserver.handlers.delete import check_options, check_preconditions, delete_object
 from minik8s.apiserver.handlers.subresources.admission import admit_created
 from minik8s.apiserver.handlers.subresources.container import find_pod
 from minik8s.apiserver.request import Request
@@ -62,7 +62,7 @@ async def _mark_disrupted(endpoint: Endpoint, pod: Object, options: Object) -> N
     preconditions = options.get("preconditions") or {}
 
     async def modify(current: Object) -> Object:
-        _check_preconditions(endpoint, current["metadata"], preconditions)
+        check_preconditions(endpoint, current["metadata"], preconditions)
         new = copy_of(current)
         meta.set_condition(new.setdefault("status", {}), dict(_DISRUPTED))
         return new

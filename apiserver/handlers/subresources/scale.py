@@ -107,7 +107,7 @@ async def _write(
     info = request.info
     scaling = endpoint.strategy.scaling
     api_version = endpoint.resource.api_version
-    versions = scaling._replicas_by_version
+    versions = scaling.replicas_by_version
     warning_count = len(request.warnings)
 
     async def modify(current: Object) -> Object:

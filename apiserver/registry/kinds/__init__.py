@@ -44,7 +44,7 @@ BY_KIND: dict[str, type[Strategy]] = {
     "ClusterRole": rbac.RoleStrategy,
     "ClusterRoleBinding": rbac.BindingStrategy,
     "ClusterTrustBundle": trust.TrustBundleStrategy,
-    "ComponentStatus": core._ComponentStatusStrategy,
+    "ComponentStatus": core.ComponentStatusStrategy,
     "ConfigMap": core.ConfigMapStrategy,
     "ControllerRevision": workloads.ControllerRevisionStrategy,
     "CronJob": batch.CronJobStrategy,

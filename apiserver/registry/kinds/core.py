@@ -32,7 +32,7 @@ def _condition_cell(field: str) -> Cell:
     return lambda obj, now: obj["conditions"][0].get(field, "")
 
 
-class _ComponentStatusStrategy(Strategy):
+class ComponentStatusStrategy(Strategy):
     columns = (
         NAME,
         Column("Status", _health_cell, description="Healthy or Unhealthy."),

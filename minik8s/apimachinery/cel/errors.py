@@ -55,7 +55,7 @@ class Budget:
         """Charge for scanning ``size`` characters or elements ``passes`` times."""
         self.spend(-(-size * passes // 10))  # a tenth of a unit each, rounded up
 
-    def _work(self, steps: int) -> None:
+    def count_steps(self, steps: int) -> None:
         """Count work for which upstream charges nothing. Too much of it exhausts the whole budget."""
         checkpoint()
         self._steps -= steps
@@ -64,7 +64,7 @@ class Budget:
             self._reserve = 0
             self.exhausted()
 
-    def _cap(self, limit: int = _CALL_LIMIT) -> int:
+    def cap(self, limit: int = _CALL_LIMIT) -> int:
         """Make at most ``limit`` of the remaining cost available, and return what was available before."""
         available = self.left
         total = available + self._reserve

@@ -156,7 +156,7 @@ class _Builder:
             runs.append((run_key, run_value, optional))
 
         def run(frame: Frame) -> Any:
-            frame[0]._work(len(runs))
+            frame[0].count_steps(len(runs))
             mapping = {}
             for key, value, optional in runs:
                 item = value(frame)
@@ -192,7 +192,7 @@ class _Builder:
             arguments = [argument(frame) for argument in runs]
             function, takes_budget = table[tuple(map(type, arguments))]
             if steps:
-                frame[0]._work(steps)
+                frame[0].count_steps(steps)
             if not takes_budget:
                 return function(*arguments)
             frame[0].left += 1  # it charges its whole cost
@@ -219,7 +219,7 @@ class _Builder:
                 if type(value) is not bool:
                     raise Failure(NO_SUCH_OVERLOAD)
             except Failure as failure:
-                frame[0]._work(_FAILURE_STEPS)
+                frame[0].count_steps(_FAILURE_STEPS)
                 if _decides(run_right, frame, decisive):
                     return decisive
                 raise failure.with_traceback(None) from None
@@ -271,7 +271,7 @@ class _Builder:
             items = values(frame)
             frame[accumulator] = start(frame)
             for item in _iterate(items, pairs):
-                frame[0]._work(1)  # an iteration may cost nothing
+                frame[0].count_steps(1)  # an iteration may cost nothing
                 if condition is not None and condition(frame) is False:
                     break
                 frame[accumulator] = run_body(frame, item)
@@ -439,7 +439,7 @@ def _quantifier(values: Run, slots: tuple[int, int], test: Run, decisive: bool) 
                 if type(value) is not bool:
                     raise Failure(NO_SUCH_OVERLOAD)
             except Failure as error:
-                frame[0]._work(_FAILURE_STEPS)
+                frame[0].count_steps(_FAILURE_STEPS)
                 failure = failure or error
         if failure:
             raise failure.with_traceback(None)

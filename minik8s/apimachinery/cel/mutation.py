@@ -87,7 +87,7 @@ def _file_descriptor(name: str, field_types: dict[str, Any]) -> Any:
 
 def to_json(value: Any, budget: Budget) -> Any:
     """Convert a CEL value to JSON. Raises EvaluationError if it has no JSON form."""
-    budget._work(_VALUE_STEPS + (len(value) if isinstance(value, str | bytes) else 0))
+    budget.count_steps(_VALUE_STEPS + (len(value) if isinstance(value, str | bytes) else 0))
     if isinstance(value, dict):
         if bad_key := next((key for key in value if not isinstance(key, str)), None):
             raise EvaluationError(f'map key "{bad_key}" is of type {type_name(bad_key)}, not string')
@@ -109,7 +109,7 @@ def to_json(value: Any, budget: Budget) -> Any:
 
 def type_name_errors(value: Any, budget: Budget, path: str = "") -> Iterator[str]:
     """Yield an error for each nested object whose type name does not match its field path."""
-    budget._work(_VALUE_STEPS)
+    budget.count_steps(_VALUE_STEPS)
     if isinstance(value, Struct):
         path = path or value.name
         if value.name != path:

@@ -36,10 +36,10 @@ class Program:
         for name, slot in self._variables:
             frame[slot] = values.get(name, MISSING)
         checkpoint()
-        available = budget._cap()
+        available = budget.cap()
         try:
             return self._run(frame)
         except RecursionError:
             raise OutOfBudget("operation cancelled: nested too deeply") from None
         finally:
-            budget._cap(available)
+            budget.cap(available)

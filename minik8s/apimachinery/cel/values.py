@@ -204,7 +204,7 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
     checkpoint()
     kind = type(one)
     if kind is UnorderedList and isinstance(other, list):
-        budget._work(1 + UNORDERED_ITEM_COST * (len(one) + len(other)))
+        budget.count_steps(1 + UNORDERED_ITEM_COST * (len(one) + len(other)))
         other_items = one.by_identity(other)
         items = one.by_identity(one)
         if len(one) != len(other) or items.keys() != other_items.keys():
@@ -215,12 +215,12 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
     if kind is not type(other):
         return kind in _NUMBERS and type(other) in _NUMBERS and one == other
     if kind is str or kind is bytes:
-        budget._work(len(one) // _COMPARED_PER_STEP)
+        budget.count_steps(len(one) // _COMPARED_PER_STEP)
     elif kind is list:
-        budget._work(1 + min(len(one), len(other)))
+        budget.count_steps(1 + min(len(one), len(other)))
         return len(one) == len(other) and all(equal(budget, a, b) for a, b in zip(one, other, strict=True))
     elif isinstance(one, dict):
-        budget._work(1 + min(len(one), len(other)))
+        budget.count_steps(1 + min(len(one), len(other)))
         return len(one) == len(other) and all(k in other and equal(budget, v, other[k]) for k, v in one.items())
     elif kind is Optional:
         return one.present == other.present and equal(budget, one.value, other.value)

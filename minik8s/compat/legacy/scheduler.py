@@ -23,7 +23,7 @@ def describe_scoring(
     """End a Score span with scores that are computed here, and so may differ from those that chose the node."""
     scores = None
     if len(feasible) > 1:
-        scores = algorithm._Scores((), [algorithm.NodeResult(None)] * len(feasible))
+        scores = algorithm.NodeScores((), [algorithm.NodeResult(None)] * len(feasible))
         for plugin in plugins:
             if (score := plugin.score(pod, cluster, () if plugin.local else feasible)) is not None:
                 scores.add(plugin, [score(node) for node in feasible])

@@ -16,9 +16,9 @@ import struct
 import sys
 from ipaddress import ip_network
 
+from minik8s.componentbase.linux import _nft
 from minik8s.componentbase.linux import nftables as nft
 from minik8s.componentbase.linux.netlink import CREATE, attribute
-from minik8s.componentbase.linux.nftables import _expression, _nested, _number, _text
 from minik8s.componentbase.linux.rtnetlink import BOOT, Address, Route, Rtnetlink
 
 _TABLE = "mk8s-flows"
@@ -78,15 +78,19 @@ def pin_connections(next_hop: Address) -> None:
             netlink.add_mark_rule(next_hop.version, mark, table, _RULE_PRIORITY)
 
 
-def _maps(version: int) -> list[nft._Change]:
+def _maps(version: int) -> list[_nft.Change]:
     family, _, address_size = _FAMILIES[version]
     changes = []
     for number, (name, seconds) in enumerate(_MAPS.items()):
-        values = _text(nft._NFTA_TABLE_NAME, _TABLE) + _text(_NFTA_SET_NAME, name) + _number(_NFTA_SET_ID, number)
-        values += _number(_NFTA_SET_FLAGS, _NFT_SET_MAP | _NFT_SET_TIMEOUT | _NFT_SET_EVAL)
-        values += _number(_NFTA_SET_KEY_LEN, 2 * address_size + _WORD)
-        values += _number(_NFTA_SET_DATA_TYPE, 0) + _number(_NFTA_SET_DATA_LEN, _WORD)
-        values += _nested(_NFTA_SET_DESC, _number(_NFTA_SET_DESC_SIZE, _MAX_FLOWS))
+        values = (
+            _nft.text(_nft.NFTA_TABLE_NAME, _TABLE)
+            + _nft.text(_NFTA_SET_NAME, name)
+            + _nft.number(_NFTA_SET_ID, number)
+        )
+        values += _nft.number(_NFTA_SET_FLAGS, _NFT_SET_MAP | _NFT_SET_TIMEOUT | _NFT_SET_EVAL)
+        values += _nft.number(_NFTA_SET_KEY_LEN, 2 * address_size + _WORD)
+        values += _nft.number(_NFTA_SET_DATA_TYPE, 0) + _nft.number(_NFTA_SET_DATA_LEN, _WORD)
+        values += _nft.nested(_NFTA_SET_DESC, _nft.number(_NFTA_SET_DESC_SIZE, _MAX_FLOWS))
         values += attribute(_NFTA_SET_TIMEOUT, struct.pack("!Q", seconds * 1000))
         changes.append((_NFT_MSG_NEWSET, CREATE, family, values))
     return changes
@@ -96,14 +100,16 @@ def _chains(version: int) -> dict[nft.Chain, list[bytes]]:
     family, source_offset, address_size = _FAMILIES[version]
     tcp = nft.protocol("tcp")
     ports_register = _KEY_REGISTER + 2 * address_size // _WORD
-    key = nft._payload(nft._NFT_PAYLOAD_NETWORK_HEADER, source_offset, 2 * address_size, _KEY_REGISTER)
-    key += nft._payload(nft._NFT_PAYLOAD_TRANSPORT_HEADER, 0, _WORD, ports_register)
+    key = _nft.payload(_nft.NFT_PAYLOAD_NETWORK_HEADER, source_offset, 2 * address_size, _KEY_REGISTER)
+    key += _nft.payload(_nft.NFT_PAYLOAD_TRANSPORT_HEADER, 0, _WORD, ports_register)
     # The last word of the address ends up in the mark's register.
     hop_register = _MARK_REGISTER + 1 - address_size // _WORD
-    hop = _expression("rt", _number(_NFTA_RT_DREG, hop_register), _number(_NFTA_RT_KEY, _NFT_RT_NEXTHOP[version]))
-    no_hop = nft._load(_MARK_REGISTER, bytes(_WORD))
-    set_mark = _expression(
-        "meta", _number(nft._NFTA_META_KEY, _NFT_META_MARK), _number(_NFTA_META_SREG, _MARK_REGISTER)
+    hop = _nft.expression(
+        "rt", _nft.number(_NFTA_RT_DREG, hop_register), _nft.number(_NFTA_RT_KEY, _NFT_RT_NEXTHOP[version])
+    )
+    no_hop = _nft.load(_MARK_REGISTER, bytes(_WORD))
+    set_mark = _nft.expression(
+        "meta", _nft.number(_nft.NFTA_META_KEY, _NFT_META_MARK), _nft.number(_NFTA_META_SREG, _MARK_REGISTER)
     )
     update = {name: _change(name, _NFT_DYNSET_OP_UPDATE) for name in _MAPS}
     delete = {name: _change(name, _NFT_DYNSET_OP_DELETE) for name in _MAPS}
@@ -122,15 +128,17 @@ def _chains(version: int) -> dict[nft.Chain, list[bytes]]:
 
 
 def _has_flag(flags: int) -> bytes:
-    loaded = nft._payload(nft._NFT_PAYLOAD_TRANSPORT_HEADER, _TCP_FLAGS_OFFSET, 1)
-    return loaded + nft._mask(bytes([flags])) + nft._compare(b"\0", negate=True)
+    loaded = _nft.payload(_nft.NFT_PAYLOAD_TRANSPORT_HEADER, _TCP_FLAGS_OFFSET, 1)
+    return loaded + _nft.mask(bytes([flags])) + _nft.compare(b"\0", negate=True)
 
 
 def _look_up(name: str) -> bytes:
-    registers = _number(_NFTA_LOOKUP_SREG, _KEY_REGISTER) + _number(_NFTA_LOOKUP_DREG, _MARK_REGISTER)
-    return _expression("lookup", _text(_NFTA_LOOKUP_SET, name), registers)
+    registers = _nft.number(_NFTA_LOOKUP_SREG, _KEY_REGISTER) + _nft.number(_NFTA_LOOKUP_DREG, _MARK_REGISTER)
+    return _nft.expression("lookup", _nft.text(_NFTA_LOOKUP_SET, name), registers)
 
 
 def _change(name: str, operation: int) -> bytes:
-    registers = _number(_NFTA_DYNSET_SREG_KEY, _KEY_REGISTER) + _number(_NFTA_DYNSET_SREG_DATA, _MARK_REGISTER)
-    return _expression("dynset", _text(_NFTA_DYNSET_SET_NAME, name), _number(_NFTA_DYNSET_OP, operation), registers)
+    registers = _nft.number(_NFTA_DYNSET_SREG_KEY, _KEY_REGISTER) + _nft.number(_NFTA_DYNSET_SREG_DATA, _MARK_REGISTER)
+    return _nft.expression(
+        "dynset", _nft.text(_NFTA_DYNSET_SET_NAME, name), _nft.number(_NFTA_DYNSET_OP, operation), registers
+    )

@@ -11,12 +11,12 @@ from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv4Network
 from typing import NamedTuple
 
+from minik8s.componentbase.linux import _nft
 from minik8s.componentbase.linux.netlink import (
     ACK,
     APPEND,
     CREATE,
     DUMP,
-    NESTED,
     Netlink,
     attribute,
     attribute_list,
@@ -51,80 +51,8 @@ _NFT_MSG_DELRULE = 8
 #: ``struct nfgenmsg``: family, version and resource ID. It starts every message.
 _NFGENMSG = struct.Struct("!BBH")
 
-# Attributes of tables, chains and rules.
-_NFTA_TABLE_NAME = 1  # equal to NFTA_CHAIN_TABLE and NFTA_RULE_TABLE
-_NFTA_HOOK_HOOKNUM = 1
-_NFTA_HOOK_PRIORITY = 2
-_NFTA_CHAIN_NAME = 3
-_NFTA_CHAIN_HOOK = 4
-_NFTA_CHAIN_POLICY = 5
-_NFTA_CHAIN_TYPE = 7
-_NFTA_RULE_CHAIN = 2
-_NFTA_RULE_HANDLE = 3
-_NFTA_RULE_EXPRESSIONS = 4
-_NFTA_RULE_USERDATA = 7
-_NFTNL_UDATA_RULE_COMMENT = 0
 
-# Attributes of expressions.
-_NFTA_LIST_ELEM = 1
-_NFTA_EXPR_NAME = 1
-_NFTA_EXPR_DATA = 2
-_NFTA_DATA_VALUE = 1
-_NFTA_DATA_VERDICT = 2
-_NFTA_VERDICT_CODE = 1
-_NFTA_BITWISE_SREG = 1
-_NFTA_BITWISE_DREG = 2
-_NFTA_BITWISE_LEN = 3
-_NFTA_BITWISE_MASK = 4
-_NFTA_BITWISE_XOR = 5
-_NFTA_CMP_SREG = 1
-_NFTA_CMP_OP = 2
-_NFTA_CMP_DATA = 3
-_NFTA_CT_DREG = 1
-_NFTA_CT_KEY = 2
-_NFTA_FIB_DREG = 1
-_NFTA_FIB_RESULT = 2
-_NFTA_FIB_FLAGS = 3
-_NFTA_IMMEDIATE_DREG = 1
-_NFTA_IMMEDIATE_DATA = 2
-_NFTA_META_DREG = 1
-_NFTA_META_KEY = 2
-_NFTA_NAT_TYPE = 1
-_NFTA_NAT_FAMILY = 2
-_NFTA_NAT_REG_ADDR_MIN = 3
-_NFTA_NAT_REG_PROTO_MIN = 5
-_NFTA_PAYLOAD_DREG = 1
-_NFTA_PAYLOAD_BASE = 2
-_NFTA_PAYLOAD_OFFSET = 3
-_NFTA_PAYLOAD_LEN = 4
-_NFTA_REDIR_REG_PROTO_MIN = 1
-_NFTA_REJECT_TYPE = 1
-_NFTA_REJECT_ICMP_CODE = 2
-_NFTA_TARGET_NAME = 1
-
-# Their values.
-_NFT_REG_VERDICT = 0
-_NFT_REG_1 = 1
-_NFT_REG_2 = 2
-_NFT_CMP_EQ = 0
-_NFT_CMP_NEQ = 1
-_NFT_CT_STATE = 0
-_CT_STATE_ESTABLISHED = 1 << 1
-_CT_STATE_RELATED = 1 << 2
-_NFT_FIB_RESULT_ADDRTYPE = 3
-_NFTA_FIB_F_DADDR = 1 << 1
-_RTN_LOCAL = 2
-_NFT_NAT_DNAT = 1
-_NFT_REJECT_ICMP_UNREACH = 0
-_ICMP_PKT_FILTERED = 13
-_NFT_META_IIFNAME = 6
-_NFT_META_OIFNAME = 7
-_NFT_META_L4PROTO = 16
-_NFT_PAYLOAD_NETWORK_HEADER = 1
-_NFT_PAYLOAD_TRANSPORT_HEADER = 2
-_NF_DROP = 0
-_NF_ACCEPT = 1
-_ENCODED_DROP = struct.pack("!i", _NF_DROP)
+_ENCODED_DROP = struct.pack("!i", _nft.NF_DROP)
 
 # Packet headers.
 _PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
@@ -134,81 +62,32 @@ _ADDRESS_SIZE = 4
 _DESTINATION_PORT_OFFSET = 2
 _PORT_SIZE = 2
 
-#: A message of a transaction: type, flags, family, attributes.
-_Change = tuple[int, int, int, bytes]
-
-
-def _number(kind: int, value: int) -> bytes:
-    return attribute(kind, struct.pack("!i", value))
-
-
-def _text(kind: int, value: str) -> bytes:
-    return attribute(kind, value.encode(errors="surrogateescape") + b"\0")
-
 
 def _decode(value: bytes) -> str:
     return value.rstrip(b"\0").decode(errors="surrogateescape")
 
 
-def _nested(kind: int, *values: bytes) -> bytes:
-    return attribute(kind | NESTED, b"".join(values))
-
-
-def _data(kind: int, value: bytes) -> bytes:
-    return _nested(kind, attribute(_NFTA_DATA_VALUE, value))
-
-
-def _expression(name: str, *values: bytes) -> bytes:
-    return _nested(_NFTA_LIST_ELEM, _text(_NFTA_EXPR_NAME, name), _nested(_NFTA_EXPR_DATA, *values))
-
-
 # -- matches: each loads register 1 and compares it --
 
 
-def _compare(value: bytes, *, negate: bool = False) -> bytes:
-    operator = _NFT_CMP_NEQ if negate else _NFT_CMP_EQ
-    return _expression(
-        "cmp", _number(_NFTA_CMP_SREG, _NFT_REG_1), _number(_NFTA_CMP_OP, operator), _data(_NFTA_CMP_DATA, value)
-    )
-
-
-def _mask(mask: bytes) -> bytes:
-    return _expression(
-        "bitwise",
-        _number(_NFTA_BITWISE_SREG, _NFT_REG_1),
-        _number(_NFTA_BITWISE_DREG, _NFT_REG_1),
-        _number(_NFTA_BITWISE_LEN, len(mask)),
-        _data(_NFTA_BITWISE_MASK, mask),
-        _data(_NFTA_BITWISE_XOR, bytes(len(mask))),
-    )
-
-
 def _meta(key: int) -> bytes:
-    return _expression("meta", _number(_NFTA_META_DREG, _NFT_REG_1), _number(_NFTA_META_KEY, key))
-
-
-def _payload(header: int, offset: int, length: int, register: int = _NFT_REG_1) -> bytes:
-    return _expression(
-        "payload",
-        _number(_NFTA_PAYLOAD_DREG, register),
-        _number(_NFTA_PAYLOAD_BASE, header),
-        _number(_NFTA_PAYLOAD_OFFSET, offset),
-        _number(_NFTA_PAYLOAD_LEN, length),
+    return _nft.expression(
+        "meta", _nft.number(_nft.NFTA_META_DREG, _nft.NFT_REG_1), _nft.number(_nft.NFTA_META_KEY, key)
     )
 
 
 def _address(offset: int, cidr: str, *, negate: bool) -> bytes:
     network = IPv4Network(cidr)
-    loaded = _payload(_NFT_PAYLOAD_NETWORK_HEADER, offset, _ADDRESS_SIZE) + _mask(network.netmask.packed)
-    return loaded + _compare(network.network_address.packed, negate=negate)
+    loaded = _nft.payload(_nft.NFT_PAYLOAD_NETWORK_HEADER, offset, _ADDRESS_SIZE) + _nft.mask(network.netmask.packed)
+    return loaded + _nft.compare(network.network_address.packed, negate=negate)
 
 
 def iifname(name: str, *, negate: bool = False) -> bytes:
-    return _meta(_NFT_META_IIFNAME) + _compare(name.encode() + b"\0", negate=negate)
+    return _meta(_nft.NFT_META_IIFNAME) + _nft.compare(name.encode() + b"\0", negate=negate)
 
 
 def oifname(name: str, *, negate: bool = False) -> bytes:
-    return _meta(_NFT_META_OIFNAME) + _compare(name.encode() + b"\0", negate=negate)
+    return _meta(_nft.NFT_META_OIFNAME) + _nft.compare(name.encode() + b"\0", negate=negate)
 
 
 def saddr(cidr: str, *, negate: bool = False) -> bytes:
@@ -221,68 +100,68 @@ def daddr(cidr: str, *, negate: bool = False) -> bytes:
 
 def protocol(name: str, port: int = 0) -> bytes:
     """Match the protocol ``name`` (tcp, udp or sctp), and the destination ``port`` if one is given."""
-    match = _meta(_NFT_META_L4PROTO) + _compare(bytes([_PROTOCOLS[name]]))
+    match = _meta(_nft.NFT_META_L4PROTO) + _nft.compare(bytes([_PROTOCOLS[name]]))
     if port:
-        match += _payload(_NFT_PAYLOAD_TRANSPORT_HEADER, _DESTINATION_PORT_OFFSET, _PORT_SIZE)
-        match += _compare(port.to_bytes(_PORT_SIZE))
+        match += _nft.payload(_nft.NFT_PAYLOAD_TRANSPORT_HEADER, _DESTINATION_PORT_OFFSET, _PORT_SIZE)
+        match += _nft.compare(port.to_bytes(_PORT_SIZE))
     return match
 
 
 #: ``ct state established,related``
 ESTABLISHED = (
-    _expression("ct", _number(_NFTA_CT_DREG, _NFT_REG_1), _number(_NFTA_CT_KEY, _NFT_CT_STATE))
-    + _mask(struct.pack("=I", _CT_STATE_ESTABLISHED | _CT_STATE_RELATED))
-    + _compare(struct.pack("=I", 0), negate=True)
+    _nft.expression(
+        "ct", _nft.number(_nft.NFTA_CT_DREG, _nft.NFT_REG_1), _nft.number(_nft.NFTA_CT_KEY, _nft.NFT_CT_STATE)
+    )
+    + _nft.mask(struct.pack("=I", _nft.CT_STATE_ESTABLISHED | _nft.CT_STATE_RELATED))
+    + _nft.compare(struct.pack("=I", 0), negate=True)
 )
 #: ``fib daddr type local``
-LOCAL_DESTINATION = _expression(
+LOCAL_DESTINATION = _nft.expression(
     "fib",
-    _number(_NFTA_FIB_DREG, _NFT_REG_1),
-    _number(_NFTA_FIB_RESULT, _NFT_FIB_RESULT_ADDRTYPE),
-    _number(_NFTA_FIB_FLAGS, _NFTA_FIB_F_DADDR),
-) + _compare(struct.pack("=I", _RTN_LOCAL))
+    _nft.number(_nft.NFTA_FIB_DREG, _nft.NFT_REG_1),
+    _nft.number(_nft.NFTA_FIB_RESULT, _nft.NFT_FIB_RESULT_ADDRTYPE),
+    _nft.number(_nft.NFTA_FIB_FLAGS, _nft.NFTA_FIB_F_DADDR),
+) + _nft.compare(struct.pack("=I", _nft.RTN_LOCAL))
 
 
 # -- actions --
 
 
 def _verdict(code: int) -> bytes:
-    verdict = _nested(_NFTA_DATA_VERDICT, _number(_NFTA_VERDICT_CODE, code))
-    return _expression(
-        "immediate", _number(_NFTA_IMMEDIATE_DREG, _NFT_REG_VERDICT), _nested(_NFTA_IMMEDIATE_DATA, verdict)
+    verdict = _nft.nested(_nft.NFTA_DATA_VERDICT, _nft.number(_nft.NFTA_VERDICT_CODE, code))
+    return _nft.expression(
+        "immediate",
+        _nft.number(_nft.NFTA_IMMEDIATE_DREG, _nft.NFT_REG_VERDICT),
+        _nft.nested(_nft.NFTA_IMMEDIATE_DATA, verdict),
     )
 
 
-def _load(register: int, value: bytes) -> bytes:
-    return _expression("immediate", _number(_NFTA_IMMEDIATE_DREG, register), _data(_NFTA_IMMEDIATE_DATA, value))
-
-
-ACCEPT = _verdict(_NF_ACCEPT)
-DROP = _verdict(_NF_DROP)
+ACCEPT = _verdict(_nft.NF_ACCEPT)
+DROP = _verdict(_nft.NF_DROP)
 #: ``reject with icmp admin-prohibited``
-REJECT = _expression(
+REJECT = _nft.expression(
     "reject",
-    _number(_NFTA_REJECT_TYPE, _NFT_REJECT_ICMP_UNREACH),
-    attribute(_NFTA_REJECT_ICMP_CODE, bytes([_ICMP_PKT_FILTERED])),
+    _nft.number(_nft.NFTA_REJECT_TYPE, _nft.NFT_REJECT_ICMP_UNREACH),
+    attribute(_nft.NFTA_REJECT_ICMP_CODE, bytes([_nft.ICMP_PKT_FILTERED])),
 )
-MASQUERADE = _expression("masq")
+MASQUERADE = _nft.expression("masq")
 
 
 def redirect(port: int) -> bytes:
     """Send the packet to ``port`` on this machine."""
-    target = _load(_NFT_REG_1, port.to_bytes(_PORT_SIZE))
-    return target + _expression("redir", _number(_NFTA_REDIR_REG_PROTO_MIN, _NFT_REG_1))
+    target = _nft.load(_nft.NFT_REG_1, port.to_bytes(_PORT_SIZE))
+    return target + _nft.expression("redir", _nft.number(_nft.NFTA_REDIR_REG_PROTO_MIN, _nft.NFT_REG_1))
 
 
 def dnat(ip: str, port: int) -> bytes:
     """Rewrite the packet's destination."""
-    target = _load(_NFT_REG_1, IPv4Address(ip).packed) + _load(_NFT_REG_2, port.to_bytes(_PORT_SIZE))
-    return target + _expression(
+    target = _nft.load(_nft.NFT_REG_1, IPv4Address(ip).packed) + _nft.load(_nft.NFT_REG_2, port.to_bytes(_PORT_SIZE))
+    return target + _nft.expression(
         "nat",
-        _number(_NFTA_NAT_TYPE, _NFT_NAT_DNAT),
-        _number(_NFTA_NAT_FAMILY, IP),
-        _number(_NFTA_NAT_REG_ADDR_MIN, _NFT_REG_1),
-        _number(_NFTA_NAT_REG_PROTO_MIN, _NFT_REG_2),
+        _nft.number(_nft.NFTA_NAT_TYPE, _nft.NFT_NAT_DNAT),
+        _nft.number(_nft.NFTA_NAT_FAMILY, IP),
+        _nft.number(_nft.NFTA_NAT_REG_ADDR_MIN, _nft.NFT_REG_1),
+        _nft.number(_nft.NFTA_NAT_REG_PROTO_MIN, _nft.NFT_REG_2),
     )
 
 
@@ -314,67 +193,69 @@ def _denies(expressions: bytes) -> bool:
     """Return whether a rule's expressions drop or reject, natively or by iptables' REJECT target."""
     for _, expression in attribute_list(expressions):
         values = attributes(expression)
-        name = _decode(values[_NFTA_EXPR_NAME])
-        data = attributes(values.get(_NFTA_EXPR_DATA, b""))
-        if name == "reject" or (name == "target" and _decode(data[_NFTA_TARGET_NAME]) == "REJECT"):
+        name = _decode(values[_nft.NFTA_EXPR_NAME])
+        data = attributes(values.get(_nft.NFTA_EXPR_DATA, b""))
+        if name == "reject" or (name == "target" and _decode(data[_nft.NFTA_TARGET_NAME]) == "REJECT"):
             return True
         if name == "immediate":
-            verdict = attributes(data[_NFTA_IMMEDIATE_DATA]).get(_NFTA_DATA_VERDICT, b"")
-            if attributes(verdict).get(_NFTA_VERDICT_CODE) == _ENCODED_DROP:
+            verdict = attributes(data[_nft.NFTA_IMMEDIATE_DATA]).get(_nft.NFTA_DATA_VERDICT, b"")
+            if attributes(verdict).get(_nft.NFTA_VERDICT_CODE) == _ENCODED_DROP:
                 return True
     return False
 
 
 def _encode_comment(comment: str) -> bytes:
     """Return a rule's user data as ``nft`` writes it: type, length and value."""
-    return bytes([_NFTNL_UDATA_RULE_COMMENT, len(comment) + 1]) + comment.encode() + b"\0"
+    return bytes([_nft.NFTNL_UDATA_RULE_COMMENT, len(comment) + 1]) + comment.encode() + b"\0"
 
 
 def _decode_comment(user_data: bytes) -> str:
     if len(user_data) <= 2:
         return ""
     kind, length, *value = user_data
-    return _decode(bytes(value[:length])) if kind == _NFTNL_UDATA_RULE_COMMENT else ""
+    return _decode(bytes(value[:length])) if kind == _nft.NFTNL_UDATA_RULE_COMMENT else ""
 
 
 def _decode_chain(family: int, values: dict[int, bytes]) -> Chain:
-    hook = attributes(values.get(_NFTA_CHAIN_HOOK, b""))
+    hook = attributes(values.get(_nft.NFTA_CHAIN_HOOK, b""))
     return Chain(
-        table=_decode(values[_NFTA_TABLE_NAME]),
-        name=_decode(values[_NFTA_CHAIN_NAME]),
-        hook=int.from_bytes(hook[_NFTA_HOOK_HOOKNUM]) if hook else None,
-        priority=int.from_bytes(hook.get(_NFTA_HOOK_PRIORITY, b""), signed=True),
-        kind=_decode(values.get(_NFTA_CHAIN_TYPE, b"")),
-        drops=values.get(_NFTA_CHAIN_POLICY) == _ENCODED_DROP,
+        table=_decode(values[_nft.NFTA_TABLE_NAME]),
+        name=_decode(values[_nft.NFTA_CHAIN_NAME]),
+        hook=int.from_bytes(hook[_nft.NFTA_HOOK_HOOKNUM]) if hook else None,
+        priority=int.from_bytes(hook.get(_nft.NFTA_HOOK_PRIORITY, b""), signed=True),
+        kind=_decode(values.get(_nft.NFTA_CHAIN_TYPE, b"")),
+        drops=values.get(_nft.NFTA_CHAIN_POLICY) == _ENCODED_DROP,
         family=family,
     )
 
 
 def _decode_rule(values: dict[int, bytes]) -> Rule:
     return Rule(
-        chain=_decode(values[_NFTA_RULE_CHAIN]),
-        handle=values[_NFTA_RULE_HANDLE],
-        comment=_decode_comment(values.get(_NFTA_RULE_USERDATA, b"")),
-        denies=_denies(values.get(_NFTA_RULE_EXPRESSIONS, b"")),
+        chain=_decode(values[_nft.NFTA_RULE_CHAIN]),
+        handle=values[_nft.NFTA_RULE_HANDLE],
+        comment=_decode_comment(values.get(_nft.NFTA_RULE_USERDATA, b"")),
+        denies=_denies(values.get(_nft.NFTA_RULE_EXPRESSIONS, b"")),
     )
 
 
-def _new_chain(chain: Chain) -> _Change:
+def _new_chain(chain: Chain) -> _nft.Change:
     assert chain.hook is not None
-    values = _text(_NFTA_TABLE_NAME, chain.table) + _text(_NFTA_CHAIN_NAME, chain.name)
-    values += _text(_NFTA_CHAIN_TYPE, chain.kind)
-    values += _nested(
-        _NFTA_CHAIN_HOOK, _number(_NFTA_HOOK_HOOKNUM, chain.hook), _number(_NFTA_HOOK_PRIORITY, chain.priority)
+    values = _nft.text(_nft.NFTA_TABLE_NAME, chain.table) + _nft.text(_nft.NFTA_CHAIN_NAME, chain.name)
+    values += _nft.text(_nft.NFTA_CHAIN_TYPE, chain.kind)
+    values += _nft.nested(
+        _nft.NFTA_CHAIN_HOOK,
+        _nft.number(_nft.NFTA_HOOK_HOOKNUM, chain.hook),
+        _nft.number(_nft.NFTA_HOOK_PRIORITY, chain.priority),
     )
-    values += _number(_NFTA_CHAIN_POLICY, _NF_DROP if chain.drops else _NF_ACCEPT)
+    values += _nft.number(_nft.NFTA_CHAIN_POLICY, _nft.NF_DROP if chain.drops else _nft.NF_ACCEPT)
     return _NFT_MSG_NEWCHAIN, CREATE, chain.family, values
 
 
-def _new_rule(chain: Chain, rule: bytes, flags: int, comment: str = "") -> _Change:
-    values = _text(_NFTA_TABLE_NAME, chain.table) + _text(_NFTA_RULE_CHAIN, chain.name)
-    values += _nested(_NFTA_RULE_EXPRESSIONS, rule)
+def _new_rule(chain: Chain, rule: bytes, flags: int, comment: str = "") -> _nft.Change:
+    values = _nft.text(_nft.NFTA_TABLE_NAME, chain.table) + _nft.text(_nft.NFTA_RULE_CHAIN, chain.name)
+    values += _nft.nested(_nft.NFTA_RULE_EXPRESSIONS, rule)
     if comment:
-        values += attribute(_NFTA_RULE_USERDATA, _encode_comment(comment))
+        values += attribute(_nft.NFTA_RULE_USERDATA, _encode_comment(comment))
     return _NFT_MSG_NEWRULE, CREATE | flags, chain.family, values
 
 
@@ -392,7 +273,7 @@ class Nftables(Netlink):
         replies = self._request(_NFNL_SUBSYS_NFTABLES << 8 | kind, DUMP, request, action)
         return [(body[0], attributes(body[_NFGENMSG.size :])) for _, body in replies]
 
-    def _commit(self, changes: Sequence[_Change], action: str) -> None:
+    def _commit(self, changes: Sequence[_nft.Change], action: str) -> None:
         """Apply the changes in one transaction. ``action`` describes it in an error."""
         self._sequence += 1
         marker = _NFGENMSG.pack(_NFPROTO_UNSPEC, 0, _NFNL_SUBSYS_NFTABLES)
@@ -411,14 +292,14 @@ class Nftables(Netlink):
         return [_decode_chain(family, values) for family, values in replies]
 
     def rules(self, family: int, table: str) -> list[Rule]:
-        name = _text(_NFTA_TABLE_NAME, table)
+        name = _nft.text(_nft.NFTA_TABLE_NAME, table)
         replies = self._dump(_NFT_MSG_GETRULE, family, name, f"list the rules of table {table}")
         return [_decode_rule(values) for _, values in replies]
 
-    def replace_table(self, chains: dict[Chain, list[bytes]], sets: Sequence[_Change] = ()) -> None:
+    def replace_table(self, chains: dict[Chain, list[bytes]], sets: Sequence[_nft.Change] = ()) -> None:
         """Replace a table's whole content with these base chains, their rules, and the ``sets`` that those name."""
         [(family, table)] = {(chain.family, chain.table) for chain in chains}
-        name = _text(_NFTA_TABLE_NAME, table)
+        name = _nft.text(_nft.NFTA_TABLE_NAME, table)
         create = (_NFT_MSG_NEWTABLE, CREATE, family, name)
         changes = [create, (_NFT_MSG_DELTABLE, 0, family, name), create]  # deleting a missing table would fail
         changes += sets
@@ -427,11 +308,13 @@ class Nftables(Netlink):
         self._commit(changes, f"write nftables table {table}")
 
     def delete_table(self, table: str, family: int = IP) -> None:
-        self._commit([(_NFT_MSG_DELTABLE, 0, family, _text(_NFTA_TABLE_NAME, table))], f"delete nftables table {table}")
+        self._commit(
+            [(_NFT_MSG_DELTABLE, 0, family, _nft.text(_nft.NFTA_TABLE_NAME, table))], f"delete nftables table {table}"
+        )
 
     def put_chain(self, chain: Chain) -> None:
         """Create a base chain and its table, or set the policy of the existing one."""
-        table = (_NFT_MSG_NEWTABLE, CREATE, chain.family, _text(_NFTA_TABLE_NAME, chain.table))
+        table = (_NFT_MSG_NEWTABLE, CREATE, chain.family, _nft.text(_nft.NFTA_TABLE_NAME, chain.table))
         self._commit([table, _new_chain(chain)], f"write nftables chain {chain.table} {chain.name}")
 
     def insert_rules(self, chain: Chain, rules: Sequence[bytes], comment: str) -> None:
@@ -440,6 +323,9 @@ class Nftables(Netlink):
         self._commit(changes, f"insert into nftables chain {chain.table} {chain.name}")
 
     def delete_rules(self, family: int, table: str, rules: Sequence[Rule]) -> None:
-        places = (_text(_NFTA_RULE_CHAIN, rule.chain) + attribute(_NFTA_RULE_HANDLE, rule.handle) for rule in rules)
-        changes = [(_NFT_MSG_DELRULE, 0, family, _text(_NFTA_TABLE_NAME, table) + place) for place in places]
+        places = (
+            _nft.text(_nft.NFTA_RULE_CHAIN, rule.chain) + attribute(_nft.NFTA_RULE_HANDLE, rule.handle)
+            for rule in rules
+        )
+        changes = [(_NFT_MSG_DELRULE, 0, family, _nft.text(_nft.NFTA_TABLE_NAME, table) + place) for place in places]
         self._commit(changes, f"delete rules from nftables table {table}")

@@ -65,7 +65,7 @@ class Facts:
         self.reader = reader
         self.now = now
         #: The state of each component that the caller knows of.
-        self.states = {name: ComponentState._of(given) for name, given in (stopped or {}).items()}
+        self.states = {name: ComponentState.of(given) for name, given in (stopped or {}).items()}
         #: The same for those that do not work.
         self.stopped = {name: each for name, each in self.states.items() if each.state != "running"}
         self.is_survey = reader is not None and reader.scope is not None

@@ -12,4 +12,4 @@ from minik8s.apiserver.storage.store import Store
 )
 async def test_a_value_is_held_if_the_stored_json_equals_it(monkeypatch, stored, is_held):
     monkeypatch.setattr(Store, "get", AsyncMock(return_value=stored and Mock(value=stored)))
-    assert await Store(Mock())._holds("widgets/one", b'{"a":1,"b":2}') == is_held
+    assert await Store(Mock()).holds("widgets/one", b'{"a":1,"b":2}') == is_held

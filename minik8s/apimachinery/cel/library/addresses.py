@@ -136,14 +136,14 @@ addresses.add("string(net.CIDR) -> string", str)
 @addresses("(net.CIDR).containsIP(net.IP) -> bool", "(net.CIDR).containsIP(string) -> bool", metered=True)
 def contains_ip(budget: Budget, network: Network, other: Address | str) -> bool:
     budget.spend_scan(len(other) if isinstance(other, str) else 1)
-    budget._work(10)
+    budget.count_steps(10)
     return (_parse(other) if isinstance(other, str) else other) in network.network
 
 
 @addresses("(net.CIDR).containsCIDR(net.CIDR) -> bool", "(net.CIDR).containsCIDR(string) -> bool", metered=True)
 def contains_cidr(budget: Budget, network: Network, other: Network | str) -> bool:
     budget.spend_scan(len(other) if isinstance(other, str) else 1)
-    budget._work(10)
+    budget.count_steps(10)
     inner = _parse_network(other) if isinstance(other, str) else other
     return inner.version == network.version and inner.network.subnet_of(network.network)  # type: ignore[arg-type]
 

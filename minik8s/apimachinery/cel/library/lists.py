@@ -27,7 +27,7 @@ def _is_less(left: Any, right: Any) -> bool:
 
 
 def _charge_scan(budget: Budget, values: list[Any]) -> None:
-    budget._work(len(values))
+    budget.count_steps(len(values))
     budget.spend(sum(len(value) // 10 if isinstance(value, str | bytes) else 1 for value in checkpointed(values)))
 
 

@@ -83,11 +83,11 @@ def divide(a: float, b: float) -> float:
 def join(budget: Budget, a: Any, b: Any) -> Any:
     if isinstance(a, list):
         budget.spend(1)
-        budget._work(len(a) + len(b))
+        budget.count_steps(len(a) + len(b))
     else:
         budget.spend_scan(len(a) + len(b))
     if type(a) is UnorderedList:
-        budget._work(UNORDERED_ITEM_COST * (len(a) + len(b)))
+        budget.count_steps(UNORDERED_ITEM_COST * (len(a) + len(b)))
         return a.joined(b)
     return a + b
 
@@ -231,7 +231,7 @@ def insert(values: dict[Any, Any], key: Any, value: Any) -> dict[Any, Any]:
 @operators("cel.@mapInsert(map<dyn,dyn>, map<dyn,dyn>) -> map<dyn,dyn>", metered=True)
 def insert_all(budget: Budget, values: dict[Any, Any], more: dict[Any, Any]) -> dict[Any, Any]:
     budget.spend(1)
-    budget._work(len(more))
+    budget.count_steps(len(more))
     for key, value in checkpointed(more.items()):
         insert(values, key, value)
     return values

@@ -19,7 +19,7 @@ def compiled(budget: Budget, text: str, pattern: str) -> Any:
     """Compile a pattern and charge for a match as upstream does, by the product of the text and pattern lengths."""
     text_cost = math.ceil((len(text) + 1) / 10)
     pattern_cost = max(1, math.ceil(len(pattern) / 4))
-    budget._work(_CALL_STEPS)
+    budget.count_steps(_CALL_STEPS)
     budget.spend(text_cost * pattern_cost)
     return _compile(pattern)
 
@@ -59,6 +59,6 @@ def find_some(budget: Budget, text: str, pattern: str, limit: int) -> list[str]:
     for match in compiled(budget, text, pattern).finditer(text):
         if len(matches) == limit:
             break
-        budget._work(_MATCH_STEPS)
+        budget.count_steps(_MATCH_STEPS)
         matches.append(match[0])
     return matches

@@ -81,5 +81,5 @@ def sort_by_keys(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any
         raise Failure("list elements must have the same type")
     passes = len(keys).bit_length()
     budget.spend(len(keys) * passes)
-    budget._work(sum(len(key) for key in keys if isinstance(key, str | bytes)) // 10)
+    budget.count_steps(sum(len(key) for key in keys if isinstance(key, str | bytes)) // 10)
     return [values[index] for index in sorted(range(len(keys)), key=keys.__getitem__)]

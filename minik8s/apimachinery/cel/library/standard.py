@@ -283,7 +283,7 @@ def last(values: list[Any]) -> Optional:
 @standard("optional.unwrap(list<dyn>) -> list<dyn>", "(list<dyn>).unwrapOpt() -> list<dyn>", metered=True)
 def unwrap(budget: Budget, values: list[Optional]) -> list[Any]:
     budget.spend(1)
-    budget._work(len(values))
+    budget.count_steps(len(values))
     if any(type(item) is not Optional for item in values):
         raise Failure(NO_SUCH_OVERLOAD)
     return [item.value for item in values if item.present]

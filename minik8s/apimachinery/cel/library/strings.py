@@ -37,7 +37,7 @@ def index_of(budget: Budget, text: str, part: str) -> int:
 @strings("(string).indexOf(string, int) -> int", metered=True)
 def index_from(budget: Budget, text: str, part: str, start: int) -> int:
     budget.spend(len(text) // 10)
-    budget._work(search_cost(text, part) // 10)
+    budget.count_steps(search_cost(text, part) // 10)
     if not part:
         return start
     if start < 0:
@@ -55,7 +55,7 @@ def last_index_of(budget: Budget, text: str, part: str) -> int:
 @strings("(string).lastIndexOf(string, int) -> int", metered=True)
 def last_index_from(budget: Budget, text: str, part: str, start: int) -> int:
     budget.spend(len(text) // 10)
-    budget._work(search_cost(text, part) // 10)
+    budget.count_steps(search_cost(text, part) // 10)
     if not part:
         return start
     if start < 0:
@@ -93,7 +93,7 @@ def replace_some(budget: Budget, text: str, old: str, new: str, limit: int) -> s
     """
     budget.spend_scan(len(text), 2)
     count = text.count(old) if limit < 0 else min(limit, text.count(old))
-    budget._work(count * len(new) // 10)
+    budget.count_steps(count * len(new) // 10)
     return text.replace(old, new, limit)
 
 
@@ -107,7 +107,7 @@ def split_some(budget: Budget, text: str, separator: str, limit: int) -> list[st
     budget.spend_scan(len(text), 2)
     if limit == 0:
         return []
-    budget._work(text.count(separator) if limit < 0 else min(limit, text.count(separator)))
+    budget.count_steps(text.count(separator) if limit < 0 else min(limit, text.count(separator)))
     if separator:
         return text.split(separator, limit - 1 if limit > 0 else -1)
     return list(text) if limit < 0 or limit >= len(text) else [*text[: limit - 1], text[limit - 1 :]]
@@ -136,7 +136,7 @@ def join(budget: Budget, texts: list[str]) -> str:
 
 @strings("(list<string>).join(string) -> string", metered=True)
 def join_with(budget: Budget, texts: list[str], separator: str) -> str:
-    budget._work(len(texts))
+    budget.count_steps(len(texts))
     if any(type(text) is not str for text in texts):
         raise Failure(f"join: invalid input: {next(text for text in texts if type(text) is not str)}")
     budget.spend_scan(sum(map(len, texts)) + max(len(texts) - 1, 0) * len(separator), 2)
@@ -160,7 +160,7 @@ def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
     rest = pattern
     used = 0
     while rest:
-        budget._work(1 + len(rest) // 1000)  # the rest is copied
+        budget.count_steps(1 + len(rest) // 1000)  # the rest is copied
         literal, percent, rest = rest.partition("%")
         output.append(literal)
         if rest.startswith("%"):
@@ -173,7 +173,7 @@ def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
                 raise Failure(f"index {used} out of range")
             precision, clause, rest = _parse_clause(rest)
             output.append(_format_clause(budget, clause, precision, arguments[used]))
-            budget._work(len(output[-1]) // 10)
+            budget.count_steps(len(output[-1]) // 10)
             used += 1
     return "".join(output)
 
@@ -201,7 +201,7 @@ def _format_clause(budget: Budget, clause: str, precision: int, value: Any) -> s
 
 def text_of(budget: Budget, value: Any) -> str:
     """Format a value for ``%s``. Strings inside lists and maps are quoted."""
-    budget._work(1)
+    budget.count_steps(1)
     if value is None:
         return "null"
     if isinstance(value, list):
@@ -221,7 +221,7 @@ def text_of(budget: Budget, value: Any) -> str:
 
 def _format_nested(budget: Budget, value: Any) -> str:
     text = text_of(budget, value)
-    budget._work(len(text) // 10)
+    budget.count_steps(len(text) // 10)
     if isinstance(value, str) or (isinstance(value, float) and not math.isfinite(value)):
         return quote(text)
     return "b" + quote(text) if isinstance(value, bytes) else text

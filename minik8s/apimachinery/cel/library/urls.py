@@ -81,5 +81,5 @@ urls.add(f"({_URL}).getEscapedPath() -> string", lambda url: url.path)
 @urls(f"({_URL}).getQuery() -> map<string,list<string>>", metered=True, base_cost=20)
 def get_query(budget: Budget, url: Url) -> dict[str, list[str]]:
     budget.spend(1)
-    budget._work(len(url.query) // 5)
+    budget.count_steps(len(url.query) // 5)
     return parse_qs(url.query, keep_blank_values=True)

@@ -206,7 +206,7 @@ async def failure(story: Story, cluster: Cluster) -> None:
 async def simulation(story: Story, cluster: Cluster) -> None:
     await cluster.create(2)
     faults = cluster.simulation.faults
-    faults._note = story.say
+    faults.note = story.say
     async with faults.injected(("crash", "delay", "reset")):
         for replicas in (6, 1, 5, 2, 4):
             with contextlib.suppress(ApiError, TransportError):
