@@ -23,10 +23,13 @@ def add_to_plan(cluster_plan: Plan, spec: Spec, home: Home) -> None:
     """Add the add-ons as on-demand processes. On a joined control plane, they run while it holds the gateway."""
     if spec.host_is_node:  # the gateway has the same addresses as on the machine that created the cluster
         spec = replace(spec, bridged=True)
+        cloud = _cloud_provider(spec, home, "--manage-nodes=false", routed=False)  # the host has a proxy to balance
+    else:
+        cloud = _cloud_provider(spec, home, routed=spec.bridged and not spec.rootless)
     _add_credentials(cluster_plan, spec)
     if spec.has_addon("ingress"):
         cluster_plan.on_demand.append(_ingress_controller(spec, home))
-    cluster_plan.on_demand.append(_cloud_provider(spec, home))
+    cluster_plan.on_demand.append(cloud)
 
 
 def router_address(spec: Spec) -> str:
@@ -84,9 +87,8 @@ def _ingress_controller(spec: Spec, home: Home) -> Process:
     return _gateway_process(spec, "ingress", "minik8s.addons.ingress", flags, health_port)
 
 
-def _cloud_provider(spec: Spec, home: Home) -> Process:
+def _cloud_provider(spec: Spec, home: Home, *extra_flags: str, routed: bool) -> Process:
     health_port = spec.ports.get("cloud", 10258)
-    routed = spec.bridged and not spec.rootless and not spec.host_is_node  # which has a proxy to balance
     flags = flags_of(
         kubeconfig=home.kubeconfigs / "cloud",
         cloud_provider="local",
@@ -101,9 +103,7 @@ def _cloud_provider(spec: Spec, home: Home) -> Process:
         reserved = ",".join(map(str, sorted({*_MACHINE_PORTS, WIREGUARD_PORT + spec.slot, *spec.ports.values()})))
         networks = ",".join([*spec.networks, spec.service_cidr])
         flags += flags_of(publish_services="true", reserved_ports=reserved, cluster_networks=networks)
-    if spec.host_is_node:
-        flags += flags_of(manage_nodes="false")
-    return _gateway_process(spec, "cloud", "minik8s.cloud", flags, health_port)
+    return _gateway_process(spec, "cloud", "minik8s.cloud", flags + extra_flags, health_port)
 
 
 def _gateway_process(spec: Spec, name: str, module: str, flags: tuple[str, ...], health_port: int) -> Process:

@@ -3,14 +3,16 @@
 from dataclasses import replace
 
 from minik8s.cluster.planning import addons, apibalancer, federation
+from minik8s.cluster.planning._configured import configured_plan
 from minik8s.cluster.planning.addons import GATEWAY as GATEWAY
 from minik8s.cluster.planning.addons import NETNS as NETNS
 from minik8s.cluster.planning.addons import pool as pool
 from minik8s.cluster.planning.addons import pool6 as pool6
 from minik8s.cluster.planning.parts import API, REST, Identity, Plan, Process
-from minik8s.cluster.planning.plan import flags_of, plan
+from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
+from minik8s.cluster.state.variants import Joined, Kubeadm
 
 #: The network namespace that stands in for the host.
 HOST = "host"
@@ -26,41 +28,33 @@ def full_plan(spec: Spec, home: Home) -> Plan:
     This is :func:`planning.plan.plan` with the cluster's settings applied, plus the ingress controller and the cloud
     provider, which start on demand, and the federation add-on of a hub.
     """
-    if spec.host_is_node:
-        from minik8s.cluster.planning import joined
+    match spec.role, spec.layout:
+        case Joined(), _:
+            from minik8s.cluster.planning import joined
 
-        return joined.plan(spec, home)
-    cluster_plan = _core_plan(spec, home)
-    addons.add_to_plan(cluster_plan, spec, home)
-    if spec.rootless:
-        place(cluster_plan, spec, home)
-    if spec.has_kubeadm_layout:
-        from minik8s.cluster.planning import kubeadm as layout
+            return joined.plan(spec, home)
+        case _, Kubeadm():
+            from minik8s.cluster.planning import kubeadm
 
-        layout.redirect_clients(cluster_plan, spec)
+            cluster_plan = _with_gateway(kubeadm.plan(spec, home), spec, home)
+            kubeadm.redirect_clients(cluster_plan, spec)
+        case _:
+            cluster_plan = _with_gateway(_process_plan(spec, home), spec, home)
     federation.add_to_plan(cluster_plan, spec, home)
     apibalancer.add_to_plan(cluster_plan, spec, home)
     return cluster_plan
 
 
-def _core_plan(spec: Spec, home: Home) -> Plan:
-    if spec.has_kubeadm_layout:
-        from minik8s.cluster.planning import kubeadm as layout
+def _with_gateway(cluster_plan: Plan, spec: Spec, home: Home) -> Plan:
+    """Add the gateway's processes and, without root, the relay to the machine's network."""
+    addons.add_to_plan(cluster_plan, spec, home)
+    if spec.rootless:
+        place(cluster_plan, spec, home)
+    return cluster_plan
 
-        return layout.plan(spec, home)
-    cluster_plan = plan(spec, home)
-    if spec.settings:
-        from minik8s.cluster.planning import overrides  # imported lazily: few clusters have overrides
 
-        overrides.apply(cluster_plan, spec, home)
-    if spec.has_upstream_binaries:
-        from minik8s.cluster.planning.upstream import plan as upstream
-
-        upstream.apply(cluster_plan, spec, home)
-    if spec.has_addon_pods:
-        from minik8s.cluster.planning import addonpods
-
-        addonpods.apply(cluster_plan, spec)
+def _process_plan(spec: Spec, home: Home) -> Plan:
+    cluster_plan = configured_plan(spec, home)
     if spec.has_load_balancer:
         _add_load_balancer(cluster_plan, spec)
     if spec.bridged and not spec.rootless:

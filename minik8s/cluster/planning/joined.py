@@ -10,13 +10,12 @@ from minik8s.cluster.planning import addons, apibalancer, federation, overrides
 from minik8s.cluster.planning.overrides import JOINABLE as JOINABLE
 from minik8s.cluster.planning.overrides import agent_process as agent_process
 from minik8s.cluster.planning.overrides import expose_members as expose_members
-from minik8s.cluster.planning.parts import Plan
+from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.planning.plan import add_node, flags_of
 from minik8s.cluster.planning.plan import plan as cluster_plan
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
-
-_AGENT_PORT = 10253
+from minik8s.cluster.state.variants import AGENT_PORT
 
 
 class JoinedNodeSpec(Spec):
@@ -31,14 +30,20 @@ class JoinedNodeSpec(Spec):
         return self.settings["joined"]["dns"]
 
     def node_address(self, node: str) -> str:
-        settings = self.settings["joined"]
-        return settings["wireguard"]["address"] if self.has_wireguard_address else settings["address"]
+        return (self.role.wireguard or self.settings["joined"])["address"]
 
     def namespace(self, node: str) -> str:
         return ""
 
     def api_url(self, number: int = 0, *, host: str = "") -> str:
         return self.settings["joined"]["server"]
+
+    def plan(self, home: Home) -> Plan:
+        [node] = self.node_names
+        host_plan = Plan()
+        add_node(host_plan, self, home, 0, node)
+        _add_settings_and_agent(host_plan, self, home)
+        return host_plan
 
 
 class JoinedControlPlaneSpec(JoinedNodeSpec):
@@ -50,7 +55,7 @@ class JoinedControlPlaneSpec(JoinedNodeSpec):
 
     @property
     def members(self) -> list[str]:
-        return [] if self.has_external_etcd else [f"etcd-{name}" for name in self.node_names]
+        return self.store.members
 
     @property
     def host_address(self) -> str:
@@ -58,6 +63,15 @@ class JoinedControlPlaneSpec(JoinedNodeSpec):
 
     def api_url(self, number: int = 0, *, host: str = "127.0.0.1") -> str:
         return Spec.api_url(self, number, host=host)
+
+    def plan(self, home: Home) -> Plan:
+        host_plan = cluster_plan(self, home)
+        expose_members(host_plan, self, self.host_address, self.settings["joined"]["members"])
+        _add_settings_and_agent(host_plan, self, home)
+        if API_BALANCER in self.ports:
+            addons.add_to_plan(host_plan, Spec.from_dict(self.as_dict()), home)
+            federation.add_to_plan(host_plan, self, home)
+        return host_plan
 
 
 def is_control_plane(spec: Spec) -> bool:
@@ -77,26 +91,21 @@ def plan(spec: Spec, home: Home) -> Plan:
 
     A worker gets these certificates by CSR (:mod:`machines.csr`); a control plane signs its own.
     """
-    view = local_view(spec)
-    settings = spec.settings["joined"]
-    if isinstance(view, JoinedControlPlaneSpec):
-        host_plan = cluster_plan(view, home)
-        expose_members(host_plan, view, settings["address"], settings["members"])
-    else:
-        [node] = spec.node_names
-        host_plan = Plan()
-        add_node(host_plan, view, home, 0, node)
-    overrides.apply(host_plan, view, home)
-    for index, process in enumerate(host_plan.processes):
-        if spec.has_wireguard_address and process.module == "minik8s.kubelet":  # a deleted Node gets its CIDR again
-            pod_cidr = flags_of(pod_cidr=settings["wireguard"]["network"])
-            host_plan.processes[index] = replace(process, flags=(*process.flags, *pod_cidr))
-    host_plan.processes.append(agent_process(home, spec.port("keeper")))
-    if is_control_plane(spec) and API_BALANCER in spec.ports:
-        addons.add_to_plan(host_plan, spec, home)
-        federation.add_to_plan(host_plan, view, home)
+    host_plan = local_view(spec).plan(home)
     apibalancer.add_to_plan(host_plan, spec, home)
     return host_plan
+
+
+def _add_settings_and_agent(host_plan: Plan, view: Spec, home: Home) -> None:
+    overrides.apply(host_plan, view, home)
+    if tunnel := view.role.wireguard:  # a deleted Node gets its CIDR again
+        host_plan.processes = [_with_pod_cidr(process, tunnel["network"]) for process in host_plan.processes]
+    host_plan.processes.append(agent_process(home, view.port("keeper")))
+
+
+def _with_pod_cidr(process: Process, cidr: str) -> Process:
+    is_kubelet = process.module == "minik8s.kubelet"
+    return replace(process, flags=process.flags + flags_of(pod_cidr=cidr)) if is_kubelet else process
 
 
 def ports(node: str) -> dict[str, int]:
@@ -105,7 +114,7 @@ def ports(node: str) -> dict[str, int]:
         f"kubelet-{node}": 10250,
         f"proxy-{node}/health": 10256,
         f"proxy-{node}/metrics": 10249,
-        "keeper": _AGENT_PORT,
+        "keeper": AGENT_PORT,
     }
 
 

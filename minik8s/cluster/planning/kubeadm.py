@@ -3,10 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from minik8s.cluster.planning import addonpods, flagfiles, overrides
-from minik8s.cluster.planning import plan as ordinary
+from minik8s.cluster.planning import flagfiles
+from minik8s.cluster.planning._configured import configured_plan
 from minik8s.cluster.planning.parts import Plan, Process, Request
-from minik8s.cluster.planning.upstream import plan as upstream
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -38,6 +37,7 @@ def unsupported_features(spec: Spec) -> list[str]:
         "more than one control-plane node or API server": spec.apiservers > 1,
         "hollow nodes": spec.has_hollow_settings,
         "--upstream for a kubelet or a proxy": bool(upstream_on_nodes),
+        "--publish-services": bool(settings.get("publish-services")),
         "--listen, apiServerAddress or certSANs": bool(settings.get("hosts")),
         "networking.ipFamily: dual": spec.dual,
     }
@@ -107,13 +107,7 @@ def ordinary_plan(spec: Spec, home: Home) -> Plan:
         settings["published"].append(["tcp", "127.0.0.1", spec.port("etcd-0/client"), control_plane(spec), 2379])
     inner = replace(spec, etcd=1, settings=settings)
     inner.ports = inner.preferred_ports() | {"published": spec.port("published")}
-    result = ordinary.plan(inner, home)
-    overrides.apply(result, inner, home)
-    if spec.has_upstream_binaries:
-        upstream.apply(result, inner, home)
-    if spec.has_addon_pods:
-        addonpods.apply(result, inner)
-    return result
+    return configured_plan(inner, home)
 
 
 def _by_name(process: Process) -> Flags:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster.planning import joined
+from minik8s.cluster.planning.joined import is_control_plane as is_control_plane
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -29,10 +30,6 @@ CLUSTER_SETTINGS = (
 )
 
 
-def is_control_plane(spec: Spec) -> bool:
-    return not spec.is_worker
-
-
 def nodes_kubeconfig(spec: Spec, home: Home) -> Path:
     """Return a kubeconfig that may read all Nodes. A worker's own is its kubelet's, which may not."""
     return home.own_kubeconfig if is_control_plane(spec) else home.kubeconfigs / f"proxy-{name(spec)}"
@@ -50,18 +47,14 @@ def name(spec: Spec) -> str:
 
 def address(spec: Spec) -> str:
     """Return the IPv4 address at which the other machines reach this one; empty if none is known."""
-    if spec.host_is_node:
-        return spec.settings["joined"]["address"]
-    return spec.settings.get("store") or next(filter(ipv4, spec.settings.get("hosts", ())), "")
+    return spec.role.store_address or next(filter(ipv4, spec.settings.get("hosts", ())), "")
 
 
 def members(spec: Spec) -> list[str]:
     """Return the names of this machine's store members: none on a worker, or with an external etcd."""
-    return view(spec).members if is_control_plane(spec) and not spec.has_external_etcd else []
+    return spec.store.members
 
 
 def store_urls(spec: Spec, host: str = "127.0.0.1") -> list[str]:
     """Return the client URLs of the external etcd, or those of this machine's members at ``host``."""
-    if external := spec.settings.get("store-elsewhere"):
-        return str(external["etcd_servers"]).split(",")
-    return [f"https://{host}:{spec.port(f'{member}/client')}" for member in members(spec)]
+    return spec.store.external_urls or [f"https://{host}:{spec.port(f'{member}/client')}" for member in members(spec)]

@@ -81,7 +81,7 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
             Request("apiserver", "kube-apiserver", sans=api_sans(spec), server=True),
         ]
     pki = home.pki
-    etcd_flags = spec.settings.get("store-elsewhere") or {
+    etcd_flags = spec.store.flags or {
         "etcd_servers": ",".join(f"https://127.0.0.1:{spec.port(f'{m}/client')}" for m in spec.members),
         "etcd_cafile": pki / "etcd/ca.crt",
         "etcd_certfile": pki / "apiserver-etcd-client.crt",

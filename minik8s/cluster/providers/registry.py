@@ -6,6 +6,7 @@ from minik8s.cluster.providers.interface import Member, Provider
 from minik8s.cluster.state import inventory, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose, Kubeadm
 
 
 def provider_of(home: Home) -> Provider:
@@ -29,18 +30,19 @@ def provider_of_remains(home: Home) -> Provider:
 
 def provider_for(home: Home, spec: Spec) -> Provider:
     """Return the provider that runs ``spec``, which need not be stored yet."""
-    if spec.uses_compose:
-        from minik8s.cluster.providers.compose.provider import ComposeProvider
+    match spec.layout:
+        case Compose():
+            from minik8s.cluster.providers.compose.provider import ComposeProvider
 
-        return ComposeProvider(home, spec)
-    if spec.has_kubeadm_layout:
-        from minik8s.cluster.providers._kubeadm.provider import KubeadmProvider
+            return ComposeProvider(home, spec)
+        case Kubeadm():
+            from minik8s.cluster.providers._kubeadm.provider import KubeadmProvider
 
-        return KubeadmProvider(home, spec)
-    if spec.has_addon_pods:
-        from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
+            return KubeadmProvider(home, spec)
+        case _ if spec.has_addon_pods:
+            from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
 
-        return AddonPodsProvider(home, spec)
+            return AddonPodsProvider(home, spec)
     return SupervisedProvider(home, spec)
 
 

@@ -215,10 +215,9 @@ def start_removing_pods(
     elif spec.runtime == "docker":
         flags = [f"--endpoint={spec.runtime_endpoint(home)}"]
     runtimes = {node: [module, *flags] for node in nodes}
-    if spec.has_upstream_binaries:
-        for node in nodes:
-            if selection.program_of(spec, f"kubelet-{node}"):
-                runtimes[node] = ["minik8s.kubelet.cri.containerd", f"--home={selection.runtime_home(home, node)}"]
+    for node in nodes:
+        if selection.program_of(spec, f"kubelet-{node}"):
+            runtimes[node] = ["minik8s.kubelet.cri.containerd", f"--home={selection.runtime_home(home, node)}"]
     return {
         node: subprocess.Popen(
             [sys.executable, "-P", "-m", *runtimes[node], "--root-dir", str(home.node(node)), "--purge"],

@@ -17,6 +17,8 @@ from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.settings import JoinedSettings as JoinedSettings
 from minik8s.cluster.state.settings import Settings as Settings
 from minik8s.cluster.state.settings import WireGuardSettings as WireGuardSettings
+from minik8s.cluster.state.variants import API_BALANCER as API_BALANCER
+from minik8s.cluster.state.variants import API_BALANCER_PORT as API_BALANCER_PORT
 from minik8s.componentbase.host import statefile, system
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 
@@ -41,9 +43,6 @@ RUNTIMES = {
 
 #: The process in front of several API servers. It takes the port ``apiserver-0``, which kubeconfigs name.
 LOAD_BALANCER = "apiserver-lb"
-#: The process through which everything on one of several machines reaches the API, at any control plane.
-API_BALANCER = "api-balancer"
-API_BALANCER_PORT = 6440
 #: The endpoint on which the first API server listens then.
 _FIRST_BACKEND = "apiserver-0/backend"
 
@@ -229,14 +228,7 @@ class Spec(Modes):
 
     @property
     def store(self) -> variants.Store:
-        if "store-elsewhere" in self.settings:
-            return variants.ExternalStore(self.settings["store-elsewhere"])
-        match self.role:
-            case variants.Worker():
-                return variants.OwnStore([])
-            case variants.JoinedControlPlane():
-                return variants.OwnStore([f"etcd-{name}" for name in self.node_names])
-        return variants.OwnStore(self.members)
+        return variants.store_of(self.settings, self.etcd, self.node_names)
 
     @property
     def validity(self) -> float:
@@ -451,10 +443,7 @@ class Spec(Modes):
         ports |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
         if "controllers" in self.settings.get("upstream", {}):
             ports["provisioner"] = 10261
-        if self.has_kubeadm_layout:
-            ports["etcd-0/client"] = 2379
-        if self.is_origin:
-            ports |= {"keeper": 10253, API_BALANCER: API_BALANCER_PORT}
+        ports |= {**self.layout.extra_ports, **self.role.extra_ports}
         if self.rootless:
             ports |= {"ingress/http": 8880, "ingress/https": 8843}
         if not system.LINUX:  # it cannot have a loopback address of its own there

@@ -6,16 +6,23 @@ phases, a plan or a provider, and pass the variant or its data on. To change a c
 These are plain classes because every command imports them, and a dataclass is compiled at import.
 """
 
+from collections.abc import Mapping
 from typing import Any
 
 from minik8s.cluster.state.settings import JoinedSettings, Settings, WireGuardSettings
 
+#: The process through which everything on one of several machines reaches the API, at any control plane.
+API_BALANCER = "api-balancer"
+API_BALANCER_PORT = 6440
+AGENT_PORT = 10253
 _LOOPBACK = "127.0.0.1"
 
 
 class Creator:
     """This machine ran ``mk8s up``. Its nodes and the gateway are behind the cluster's bridge."""
 
+    #: What this variant adds to ``Spec.preferred_ports``.
+    extra_ports: Mapping[str, int] = {}
     #: Only a machine that joined has these.
     wireguard: WireGuardSettings | None = None
     joined_through = ""
@@ -34,9 +41,13 @@ class Standalone(Creator):
 class Origin(Creator):
     """Other machines may join, so the host agent runs."""
 
+    extra_ports: Mapping[str, int] = {"keeper": AGENT_PORT, API_BALANCER: API_BALANCER_PORT}
+
 
 class Joined:
     """This machine ran ``mk8s join``. It is itself a node, and has no bridge."""
+
+    extra_ports: Mapping[str, int] = {}
 
     def __init__(self, settings: JoinedSettings) -> None:
         self.settings = settings
@@ -104,13 +115,19 @@ Store = OwnStore | ExternalStore
 class Processes:
     """Every component is a process of the supervisor."""
 
+    extra_ports: Mapping[str, int] = {}
+
 
 class Kubeadm:
     """Nodes have their own files. The supervisor runs the kubelets, and they run the rest in pods."""
 
+    extra_ports: Mapping[str, int] = {"etcd-0/client": 2379}
+
 
 class Compose:
     """Every component is a service of ``docker-compose.yml``."""
+
+    extra_ports: Mapping[str, int] = {}
 
     def __init__(self, variables: dict[str, str]) -> None:
         self.variables = variables
@@ -124,6 +141,18 @@ def role_of(settings: Settings) -> Role:
         joined = settings["joined"]
         return JoinedControlPlane(joined) if "members" in joined else Worker(joined)
     return Origin(settings) if "machines" in settings else Standalone(settings)
+
+
+def store_of(settings: Settings, count: int, nodes: list[str]) -> Store:
+    """A machine that created the cluster has ``count`` members. One that joined names its member after its node."""
+    if "store-elsewhere" in settings:
+        return ExternalStore(settings["store-elsewhere"])
+    match role_of(settings):
+        case Worker():
+            return OwnStore([])
+        case JoinedControlPlane():
+            return OwnStore([f"etcd-{node}" for node in nodes])
+    return OwnStore([f"etcd-{number}" for number in range(count)])
 
 
 def layout_of(settings: Settings) -> Layout:

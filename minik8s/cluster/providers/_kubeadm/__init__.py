@@ -8,7 +8,7 @@ Read in this order:
 - :mod:`planning.kubeadm`: the supervisor's processes, and the flags of the components in pods
 - :mod:`host.filesystem`: a node's mount namespace; :mod:`.programs`: how our programs get into it
 - :mod:`.nodefiles`: what kubeadm would write on a node, including the :mod:`.staticpods` and the :mod:`.initscript`
-- :mod:`.addons`: the proxy's DaemonSet, and the Deployments of DNS and the volume provisioner
+- :mod:`.addons` and :mod:`.manifests`: the proxy's DaemonSet, and the Deployments of DNS and the volume provisioner
 - :mod:`.provision` and :mod:`.checks`: the steps that ``up`` takes, and what it refuses
 
 :mod:`.kubelet`, :mod:`.etcd` and :mod:`.afterapi` are run with ``python -m``.

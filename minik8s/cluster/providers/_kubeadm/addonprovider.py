@@ -8,27 +8,29 @@ from minik8s.cluster.providers._supervisor.provider import SupervisedProvider
 
 if TYPE_CHECKING:
     from minik8s.cluster.deadline import Deadline
+    from minik8s.cluster.providers._kubeadm.addons import Addons
     from minik8s.kubeclient import Client
 
 
 class AddonPodsProvider(SupervisedProvider):
+    def addons(self) -> "Addons":
+        from minik8s.cluster.providers._kubeadm import addons
+
+        return addons.Addons(self.spec, self.home)
+
     async def install_addons(self, client: "Client", progress: Progress) -> None:
         from minik8s.cluster.providers._kubeadm import addons
 
-        await addons.install(self.spec, self.home, client, progress)
+        await addons.install(self.addons().objects(), client, progress)
 
     async def await_addons(
         self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
     ) -> None:
-        from minik8s.cluster.providers._kubeadm import addons
-
-        await addons.await_pods(self.spec, client, began, alive, deadline, progress)
+        await self.addons().await_pods(client, began, alive, deadline, progress)
 
     def upgrade(self, progress: Progress, timeout: float) -> None:
-        from minik8s.cluster.providers._kubeadm import addons
-
         self.upgrade_components(progress, timeout)
-        asyncio.run(addons.restart(self.spec, self.home, progress))
+        asyncio.run(self.addons().restart(progress))
 
     def upgrade_components(self, progress: Progress, timeout: float) -> None:
         super().upgrade(progress, timeout)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery.release import BUILD
@@ -31,6 +31,9 @@ from minik8s.cluster.providers._supervisor import logfile, nsenter, processtable
 from minik8s.cluster.providers.interface import DOWN, Foreground, Member, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
+
+if TYPE_CHECKING:
+    from minik8s.cluster.providers._kubeadm.addons import Addons
 
 #: Component -> the name of its static pod and of its program.
 _STATIC_PODS = {
@@ -57,6 +60,11 @@ class KubeadmProvider(AddonPodsProvider):
         from minik8s.cluster.providers._kubeadm import provision
 
         provision.provision(self.spec, self.home, startup.progress)
+
+    def addons(self) -> "Addons":
+        from minik8s.cluster.providers._kubeadm import addons
+
+        return addons.KubeadmAddons(self.spec, self.home)
 
     def distribute_credentials(self) -> None:
         from minik8s.cluster.providers._kubeadm import provision

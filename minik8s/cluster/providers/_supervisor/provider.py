@@ -216,14 +216,11 @@ class SupervisedProvider(Provider):
     # -- Data --
 
     def members(self) -> dict[str, Member]:
-        from minik8s.cluster.planning import machine
-
         spec = self.spec
-        address = machine.address(spec) if spec.admits_control_planes else "127.0.0.1"
         members = {}
-        for name in machine.members(spec):
+        for name in spec.store.members:
             client_url = f"https://127.0.0.1:{spec.port(f'{name}/client')}"
-            peer_url = f"https://{address}:{spec.port(f'{name}/peer')}"
+            peer_url = f"https://{spec.role.peer_host}:{spec.port(f'{name}/peer')}"
             members[name] = Member(name, client_url, peer_url, self.home.etcd(name))
         return members
 

@@ -76,8 +76,8 @@ def _check_own_cni(spec: Spec, netns_error: str) -> None:
 
 
 def _check_publishing(spec: Spec) -> None:
-    if not spec.bridged or spec.rootless or spec.dual or spec.has_kubeadm_layout:
-        raise ClusterError("--publish-services needs root, IPv4 only and no kubeadm layout: use extraPortMappings")
+    if not spec.bridged or spec.rootless or spec.dual:
+        raise ClusterError("--publish-services needs root, and IPv4 only: use extraPortMappings")
     if missing := network.missing_program():
         raise ClusterError(f"--publish-services: {missing}")
     if not machine.address(spec):

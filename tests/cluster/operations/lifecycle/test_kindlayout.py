@@ -62,7 +62,8 @@ def test_processes_leave_dns_and_volumes_to_the_pods(home, upstream):
     assert "provisioner" not in flags
     assert (addonpods.PROVISIONER in flags["controllers"][-1]) == (not upstream)
     assert flags["proxy-node-1"][-1] == f"--cluster-dns={addonpods.NODE_RESOLVER}"
-    dns, storage = (obj["spec"]["template"]["spec"] for obj in addons.objects(spec, {}) if obj["kind"] == "Deployment")
+    objects = addons.Addons(spec, home).objects()
+    dns, storage = (obj["spec"]["template"]["spec"] for obj in objects if obj["kind"] == "Deployment")
     assert dns["dnsConfig"]["nameservers"] == [addonpods.NODE_RESOLVER]
     assert {"key": "only", "operator": "Exists"} in storage["tolerations"]
 

@@ -43,6 +43,7 @@ def iptables(monkeypatch):
         (spec_of({"hollow": {"nodes": "5"}}), "hollow nodes"),
         (spec_of({"upstream": {"kubelet": "/bin/true"}}), "--upstream for a kubelet"),
         (spec_of({"hosts": ["example.test"]}), "--listen"),
+        (spec_of({"publish-services": True}), "--publish-services"),
         (spec_of({"dual": True}), "ipFamily: dual"),
         (spec_of({"flags": {"proxy-node-1": ["--v=4"]}}), "set flags.proxy"),
         (spec_of({"flags": {"apiserver": ["--audit-policy-file=/a.yaml"]}}), "add the flag and a volume"),

@@ -141,5 +141,5 @@ def test_node_gets_no_resolver_on_the_loopback(tmp_path, monkeypatch, machine, n
 @pytest.mark.parametrize("disabled", [[], ["dns"]])
 def test_dns_is_deployed_unless_its_addon_is_disabled(home, disabled):
     spec = replace(SPEC, settings=SPEC.settings | {"disabled-addons": disabled})
-    kinds = {obj["kind"] for obj in addons.objects(spec, plan.flags(spec, home)["proxy-node-1"])}
+    kinds = {obj["kind"] for obj in addons.KubeadmAddons(spec, home).objects()}
     assert ("Deployment" in kinds) == (not disabled)

@@ -1,0 +1,23 @@
+"""Applies a cluster's settings to the plain plan. Few clusters have any, so each step is imported when needed."""
+
+from minik8s.cluster.planning.parts import Plan
+from minik8s.cluster.planning.plan import plan
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+
+def configured_plan(spec: Spec, home: Home) -> Plan:
+    cluster_plan = plan(spec, home)
+    if spec.settings:
+        from minik8s.cluster.planning import overrides
+
+        overrides.apply(cluster_plan, spec, home)
+    if spec.has_upstream_binaries:
+        from minik8s.cluster.planning.upstream import plan as upstream
+
+        upstream.apply(cluster_plan, spec, home)
+    if spec.has_addon_pods:
+        from minik8s.cluster.planning import addonpods
+
+        addonpods.apply(cluster_plan, spec)
+    return cluster_plan
