@@ -64,7 +64,7 @@ def _is_same(path: str, directory: "str | os.PathLike[str]") -> bool:
 
 
 def _recorded(directory: "str | os.PathLike[str]") -> str:
-    path = os.fsdecode(_read(os.path.join(directory, LOCATION)))
+    path = os.fsdecode(read_or_empty(os.path.join(directory, LOCATION)))
     is_whole = path.startswith("/") and path.endswith("\n") and "\0" not in path
     return path.removesuffix("\n") if is_whole else ""
 
@@ -104,7 +104,7 @@ def _with_same_identity(directory: "str | os.PathLike[str]") -> str:
 
 def _identity(directory: "str | os.PathLike[str]") -> "tuple[bytes, int | None] | None":
     """Return a cluster's CA certificate and API port, which decide where its kubeconfig leads; None without them."""
-    authority = _read(os.path.join(directory, "pki", "ca.crt"))
+    authority = read_or_empty(os.path.join(directory, "pki", "ca.crt"))
     ports = _read_json(os.path.join(directory, "cluster.json")).get("ports") if authority else None
     return (authority, ports.get("apiserver-0")) if isinstance(ports, dict) else None
 
@@ -117,7 +117,7 @@ def supervised_directories() -> list[str]:
 
 def supervised_directory(pid: int) -> str:
     """Return the directory with which a supervisor or its guard was started; empty for any other process."""
-    arguments = _read(f"/proc/{pid}/cmdline").rstrip(b"\0").split(b"\0")
+    arguments = read_or_empty(f"/proc/{pid}/cmdline").rstrip(b"\0").split(b"\0")
     return os.fsdecode(arguments[-1]) if _SUPERVISOR_MODULES.intersection(arguments) else ""
 
 
@@ -125,7 +125,7 @@ def _list(directory: str) -> list[str]:
     return sorted(os.listdir(directory)) if os.access(directory, os.R_OK) else []
 
 
-def _read(path: str) -> bytes:
+def read_or_empty(path: str) -> bytes:
     try:
         with open(path, "rb") as file:
             return file.read()
@@ -138,7 +138,7 @@ def _read_json(path: str) -> "dict[str, Any]":
     import orjson
 
     try:
-        content = orjson.loads(_read(path))
+        content = orjson.loads(read_or_empty(path))
     except ValueError:
         return {}
     return content if isinstance(content, dict) else {}

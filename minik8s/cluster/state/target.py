@@ -99,7 +99,7 @@ def _own_context(target: Target, *, is_named: bool) -> str:
     """
     assert target.kubeconfig
     own = _read_own_kubeconfig(target.home)
-    if own and own == _read(target.kubeconfig):
+    if own and own == origin.read_or_empty(target.kubeconfig):
         return ""
     if not os.path.exists(target.kubeconfig):  # loading it will say so
         return ""
@@ -154,12 +154,4 @@ def _merged_home(user_file: str) -> str:
 
 def _read_own_kubeconfig(home: str) -> bytes:
     """Return the kubeconfig that ``up`` last wrote for its own use, which the user does not edit."""
-    return _read(os.path.join(home, "kubeconfigs", "mk8s"))
-
-
-def _read(path: str) -> bytes:
-    try:
-        with open(path, "rb") as file:
-            return file.read()
-    except OSError:
-        return b""
+    return origin.read_or_empty(os.path.join(home, "kubeconfigs", "mk8s"))

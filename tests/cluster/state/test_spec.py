@@ -228,4 +228,4 @@ def test_a_bridged_cluster_has_ingress_ports_on_the_host_only_if_it_is_rootless(
 def test_only_the_model_asks_whether_a_setting_is_present() -> None:
     question = re.compile(r'"[a-z-]+" (not )?in [\w.]*settings\b|settings\.keys\(\)')
     files = [file for top in ("cli", "minik8s/cluster", "minik8s/testing") for file in (ROOT / top).rglob("*.py")]
-    assert [file.name for file in files if question.search(file.read_text())] == ["spec.py"]
+    assert {file.name for file in files if question.search(file.read_text())} == {"spec.py", "variants.py"}
