@@ -1,7 +1,8 @@
 """Storage codecs for custom resources, which apply the CRD's current schema when reading.
 
-As upstream, a stored object is pruned and defaulted by the current schema of the version that it is stored in, then
-pruned by that of the version that was requested.
+A *value* is an object's bytes in the store, and a *body* its bytes in the watch cache, with a resourceVersion. The
+schema may have changed since a value was written. So, as upstream, ``CustomCodec`` *normalizes* what it reads: it
+prunes unknown fields and adds defaults. ``ServedCodec`` then prunes by the version that the client requested.
 """
 
 import orjson
@@ -14,15 +15,14 @@ from minik8s.apiserver.extensions.version import Version, read_metadata
 from minik8s.apiserver.storage import Codec
 from minik8s.componentbase.preemption import checkpoint
 
-_LARGE_VALUE = 128 * 1024
+_LARGE_VALUE_BYTES = 128 * 1024
 
 
 class CustomCodec(Codec):
-    """The codec of a custom kind's storage version. ``versions`` holds every version that objects may be stored in, by
-    API version.
+    """The codec of a custom kind's storage version.
 
-    With ``mixed``, objects stored in another version keep the fields that the storage version lacks, so every endpoint
-    needs a ``ServedCodec`` that prunes.
+    ``versions`` holds every version that objects may be stored in, by API version. With ``mixed``, such an object keeps
+    the fields that the storage version lacks, so every endpoint needs a ``ServedCodec`` that prunes.
     """
 
     __slots__ = ("_mixed", "_storage", "_versions")
@@ -36,68 +36,66 @@ class CustomCodec(Codec):
         self._versions = versions
 
     def body(self, value: bytes, revision: int) -> bytes:
-        normalize = _normalized if len(value) < _LARGE_VALUE else _normalized_once
-        return super().body(normalize(self, value), revision)
+        is_large = len(value) >= _LARGE_VALUE_BYTES
+        normalized = self._normalize_value_cached(value) if is_large else self._normalize_value(value)
+        return super().body(normalized, revision)
 
     def encode_for_write(self, obj: Object) -> bytes:
-        return _prepared(self, self.encode(obj))
+        return self.prepare_body(self.encode(obj))
+
+    def prepare_body(self, value: bytes) -> bytes:
+        """Normalize a large value ahead of ``body``, which finds the result cached. Return the value unchanged.
+
+        The writer can do that in time slices. The watch cache cannot, because every consistent read waits for it.
+        """
+        if len(value) >= _LARGE_VALUE_BYTES:
+            checkpoint()
+            self._normalize_value_cached(value)
+        return value
 
     def decode(self, value: bytes, revision: int) -> Object:
-        obj = self._read(orjson.loads(value))
+        obj = self.normalize(orjson.loads(value))
         obj["metadata"]["resourceVersion"] = str(revision)
         return obj
 
     def reread(self, body: bytes) -> bytes:
-        """Return a cached object's bytes pruned and defaulted by the current schema, after the schema changed."""
+        """Normalize a cached body again, after the schema changed."""
         obj = self.decode_body(body)
         revision = int(obj["metadata"]["resourceVersion"])
-        return super().body(self.encode(self._read(obj)), revision)
+        return super().body(self.encode(self.normalize(obj)), revision)
 
-    def _encode_from(self, obj: Object, api_version: str) -> bytes:
-        """Encode an object of another version, pruning it in place. A read adds the storage version's defaults."""
-        return self.encode(self._read({**obj, "apiVersion": api_version}, to_storage=True))
-
-    def _read(self, obj: Object, *, to_storage: bool = False) -> Object:
-        """Prune and default a stored object by the schema of the version that it was stored in."""
+    def normalize(self, obj: Object, *, for_write: bool = False) -> Object:
+        """Prune and default an object in place, by its own version's schema. Return it in the storage version."""
         kind = obj.pop("kind", self.kind)
         api_version = obj.pop("apiVersion", self.api_version)
         metadata = obj.pop("metadata", None) or {}
-        stored_version = self._versions.get(api_version, self._storage)
-        stored_version.structural.prune(obj, stored=True)
-        stored_version.structural.default(obj)
-        if stored_version is not self._storage and (to_storage or not self._mixed):
+        own_version = self._versions.get(api_version, self._storage)
+        own_version.structural.prune(obj, stored=True)
+        own_version.structural.default(obj)
+        keeps_own_fields = self._mixed and not for_write
+        if own_version is not self._storage and not keeps_own_fields:
             self._storage.structural.prune(obj, stored=True)
-        # Metadata that was stored before it was validated may be malformed. Upstream drops such fields; here they
-        # stay, and the next write reports them.
         try:
             metadata, _ = read_metadata(metadata)
         except DecodeError:
-            pass
+            pass  # upstream drops malformed metadata; here it stays, and the next write reports it
         metadata.setdefault("generation", 1)
         return {"kind": kind, "apiVersion": self.api_version, "metadata": metadata, **obj}
 
+    def _normalize_value(self, value: bytes) -> bytes:
+        return self.encode(self.normalize(orjson.loads(value)))
 
-def _normalized(codec: CustomCodec, value: bytes) -> bytes:
-    """Return a stored value pruned and defaulted by the current schema."""
-    return codec.encode(codec._read(orjson.loads(value)))
-
-
-_normalized_once = expiring_cache(4)(_normalized)
-
-
-def _prepared(codec: CustomCodec, value: bytes) -> bytes:
-    """Return a value to store, having normalized it if it is large.
-
-    The writer can do that in time slices. The watch cache cannot, because every consistent read waits for it.
-    """
-    if len(value) >= _LARGE_VALUE:
-        checkpoint()
-        _normalized_once(codec, value)
-    return value
+    @expiring_cache(4)
+    def _normalize_value_cached(self, value: bytes) -> bytes:
+        return self._normalize_value(value)
 
 
 class ServedCodec(Codec):
-    """The codec of a served version that objects may not be stored in, for CRDs without a conversion webhook."""
+    """The codec of a served version that objects may not be stored in, for CRDs without a conversion webhook.
+
+    It wraps ``stored``, the storage version's codec. ``differs`` says whether the schemas differ, so that a conversion
+    must prune. Otherwise it changes only the apiVersion.
+    """
 
     __slots__ = ("_stored", "_version", "differs")
 
@@ -110,26 +108,24 @@ class ServedCodec(Codec):
         self.differs = differs
 
     def encode(self, obj: Object) -> bytes:
-        """Encode an object in the storage version. As upstream, fields unknown to that version are dropped, also from
-        the client's response.
-        """
+        """Encode an object in the storage version. As upstream, the response too loses the fields that it lacks."""
         if self.differs:
-            return self._stored._encode_from(obj, self.api_version)
+            obj = self._stored.normalize({**obj, "apiVersion": self.api_version}, for_write=True)
         return self._stored.encode(obj)
 
     def encode_for_write(self, obj: Object) -> bytes:
-        return _prepared(self._stored, self.encode(obj))
+        return self._stored.prepare_body(self.encode(obj))
 
     def body(self, value: bytes, revision: int) -> bytes:
         return self._stored.body(value, revision)
 
     def decode(self, value: bytes, revision: int) -> Object:
-        return self._served(self._stored.decode(value, revision))
+        return self._to_served_version(self._stored.decode(value, revision))
 
     def decode_body(self, body: bytes) -> Object:
-        return self._served(super().decode_body(body))
+        return self._to_served_version(super().decode_body(body))
 
-    def _served(self, obj: Object) -> Object:
+    def _to_served_version(self, obj: Object) -> Object:
         if self.differs:
             metadata = obj.pop("metadata")
             self._version.structural.prune(obj, stored=True)

@@ -54,8 +54,8 @@ def test_survivors_of_a_slow_collection_are_frozen_until_the_next_full_one(proce
 @pytest.mark.parametrize("later", [{"blocks": 90_000}, {"blocks": 110_000}, {"now": 600.0}])
 def test_heap_at_rest_gets_no_full_collection_until_it_changes_or_ten_minutes_pass(process, later):
     collector = heap.Collector()
-    assert collector._is_due()
+    assert collector.is_due()
     collector.collect()
-    assert not collector._is_due()
+    assert not collector.is_due()
     vars(process).update(later)
-    assert collector._is_due()
+    assert collector.is_due()

@@ -12,7 +12,7 @@ from minik8s.componentbase.preemption import checkpoint
 
 #: Upstream's limits: for one object or policy (``RuntimeCELCostBudget``), and for one expression (``PerCallLimit``).
 REQUEST_LIMIT = 10_000_000
-_CALL_LIMIT = 1_000_000
+CALL_LIMIT = 1_000_000
 
 
 class CompileError(ValueError):
@@ -64,7 +64,7 @@ class Budget:
             self._reserve = 0
             self.exhausted()
 
-    def cap(self, limit: int = _CALL_LIMIT) -> int:
+    def cap(self, limit: int) -> int:
         """Make at most ``limit`` of the remaining cost available, and return what was available before."""
         available = self.left
         total = available + self._reserve

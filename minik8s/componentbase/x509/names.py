@@ -1,7 +1,6 @@
 """Subject alternative names: which hosts they match, and whether a CA's name constraints permit them.
 
-As in Go, the subject plays no part. A common name is never a host name, and constraints on the subject are not
-understood.
+As in Go, a common name is never a host name, and constraints on the subject are not understood.
 """
 
 import ipaddress
@@ -17,13 +16,14 @@ EMAIL = "email address"
 DNS = "DNS name"
 URI = "URI"
 IP = "IP address"
-#: By the name of cryptography's class.
-_KINDS = {"RFC822Name": EMAIL, "DNSName": DNS, "UniformResourceIdentifier": URI, "IPAddress": IP}
+_KIND_BY_CLASS = {"RFC822Name": EMAIL, "DNSName": DNS, "UniformResourceIdentifier": URI, "IPAddress": IP}
 _HOST_LABEL = r"[a-z0-9_][a-z0-9_-]*"
 _HOST = rf"{_HOST_LABEL}(\.{_HOST_LABEL})*"
-_DOMAIN = r"([!-\-/-~]+(\.[!-\-/-~]+)*)?"
-_ATOM = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+"
-_MAILBOX = rf'({_ATOM}(?:\.{_ATOM})*|"[ !#-\[\]-~]*")@({_DOMAIN})'
+_DOMAIN_LABEL = r"[!-\-/-~]+"  # visible ASCII, except the dot
+_DOMAIN = rf"({_DOMAIN_LABEL}(\.{_DOMAIN_LABEL})*)?"
+_ATOM = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+"  # a word of an email address, by RFC 2821
+_QUOTED = r'"[ !#-\[\]-~]*"'  # printable ASCII, except the quote and the backslash
+_MAILBOX = rf"({_ATOM}(\.{_ATOM})*|{_QUOTED})@(?P<domain>{_DOMAIN})"
 
 
 class Name(NamedTuple):
@@ -39,21 +39,24 @@ class Constraints:
     def __init__(self, extension: "x509.NameConstraints") -> None:
         permitted = extension.permitted_subtrees or []
         excluded = extension.excluded_subtrees or []
-        self._permitted = [*map(_constraint, _known(permitted))]
-        self._excluded = [*map(_constraint, _known(excluded))]
+        self._permitted = _of_known_kinds(permitted)
+        self._excluded = _of_known_kinds(excluded)
+        for constraint in self._permitted + self._excluded:
+            if not _is_valid_constraint(constraint):
+                raise ValueError(f"failed to parse constraint {constraint.value!r}")
         self.is_understood = len(self._permitted + self._excluded) == len(permitted + excluded)
 
     def violation(self, name: Name) -> str:
         """Return why the CA may not vouch for a name, or ``""`` if it may."""
         described = f'{name.kind} "{name.value}"'
-        is_constrained = any(kind == name.kind for kind, _ in (*self._permitted, *self._excluded))
-        needs_domain = name.kind in (DNS, EMAIL) or (name.kind == URI and is_constrained)
+        permitted = _values(self._permitted, name.kind)
+        excluded = _values(self._excluded, name.kind)
+        needs_domain = bool(permitted or excluded) if name.kind == URI else name.kind != IP
         if needs_domain and _domain(name) is None:
             return f"{described} cannot be matched against constraints"
-        for kind, constraint in self._excluded:
-            if kind == name.kind and (_is_within(name, constraint) or _wildcard_reaches(name, constraint)):
+        for constraint in excluded:
+            if _is_within(name, constraint) or _wildcard_reaches(name, constraint):
                 return f'{described} is excluded by constraint "{constraint}"'
-        permitted = [constraint for kind, constraint in self._permitted if kind == name.kind]
         if permitted and not any(_is_within(name, constraint) for constraint in permitted):
             return f"{described} is not permitted by any constraint"
         return ""
@@ -61,33 +64,36 @@ class Constraints:
 
 def read_alternative_names(extension: "x509.SubjectAlternativeName") -> tuple[Name, ...]:
     """Return the names of the four known kinds. Raises ValueError for a malformed one."""
-    found = _known(extension)
-    for kind, value in found:
-        if (kind == URI and not _is_uri(value)) or (kind == IP and _address(value) is None) or not value.isascii():
+    names = _of_known_kinds(extension)
+    for kind, value in names:
+        is_bad_uri = kind == URI and not _is_uri(value)
+        is_bad_address = kind == IP and _address(value) is None
+        if is_bad_uri or is_bad_address or not value.isascii():
             raise ValueError(f"cannot parse {kind} {value!r}")
-    return found
+    return names
 
 
-def _known(entries: "Iterable[x509.GeneralName]") -> tuple[Name, ...]:
-    return tuple(Name(kind, str(entry.value)) for entry in entries if (kind := _KINDS.get(type(entry).__name__)))
+def _of_known_kinds(entries: "Iterable[x509.GeneralName]") -> tuple[Name, ...]:
+    return tuple(Name(kind, str(each.value)) for each in entries if (kind := _KIND_BY_CLASS.get(type(each).__name__)))
+
+
+def _values(names: Iterable[Name], kind: str) -> list[str]:
+    return [name.value for name in names if name.kind == kind]
 
 
 def host_mismatch(alternative_names: Iterable[Name], host: str) -> str:
     """Return why a certificate with these names is not valid for a host name or address, or ``""`` if it is."""
     address = _address(host)
-    if address is not None:
-        valid = [value for kind, value in alternative_names if kind == IP]
-        if address in map(_address, valid):
-            return ""
-        if not valid:
-            return f"cannot validate certificate for {host} because it doesn't contain any IP SANs"
+    valid = _values(alternative_names, IP if address else DNS)
+    if address and not valid:
+        return f"cannot validate certificate for {host} because it doesn't contain any IP SANs"
+    if not valid:
+        return f"certificate is not valid for any names, but wanted to match {host}"
+    if address:
+        matches = any(_address(value) == address for value in valid)
     else:
-        valid = [value for kind, value in alternative_names if kind == DNS]
-        if any(_matches_host(pattern.lower(), host.lower()) for pattern in valid):
-            return ""
-        if not valid:
-            return f"certificate is not valid for any names, but wanted to match {host}"
-    return f"certificate is valid for {', '.join(valid)}, not {host}"
+        matches = any(_matches_host(pattern.lower(), host.lower()) for pattern in valid)
+    return "" if matches else f"certificate is valid for {', '.join(valid)}, not {host}"
 
 
 def _matches_host(pattern: str, host: str) -> bool:
@@ -111,16 +117,12 @@ def _is_uri(text: str) -> bool:
     return text.isprintable() and re.fullmatch(_DOMAIN, host) is not None
 
 
-def _constraint(base: Name) -> Name:
-    """Return a constraint. Raises ValueError if it is malformed."""
-    kind, value = base
-    if kind == IP:
-        return base
-    is_mailbox = kind == EMAIL and "@" in value
-    is_well_formed = re.fullmatch(_MAILBOX, value) if is_mailbox else re.fullmatch(rf"\.?{_DOMAIN}", value)
-    if not is_well_formed or (kind == URI and _address(value) is not None):
-        raise ValueError(f"failed to parse constraint {value!r}")
-    return base
+def _is_valid_constraint(constraint: Name) -> bool:
+    kind, value = constraint
+    if kind == URI and _address(value):
+        return False
+    syntax = _MAILBOX if kind == EMAIL and "@" in value else rf"\.?{_DOMAIN}"
+    return kind == IP or re.fullmatch(syntax, value) is not None
 
 
 def _domain(name: Name) -> str | None:
@@ -128,7 +130,7 @@ def _domain(name: Name) -> str | None:
     domain: str | None = name.value
     if name.kind == EMAIL:
         mailbox = re.fullmatch(_MAILBOX, name.value)
-        domain = mailbox[2] if mailbox else None
+        domain = mailbox["domain"] if mailbox else None
     elif name.kind == URI:
         host = urlsplit(name.value).hostname
         domain = host if host and _address(host) is None else None
@@ -142,11 +144,13 @@ def _is_within(name: Name, constraint: str) -> bool:
     if name.kind == EMAIL and "@" in constraint:
         user, _, required_domain = constraint.rpartition("@")
         return user.strip('"') == name.value.rpartition("@")[0].strip('"') and domain == required_domain.lower()
-    suffix = constraint.lower()
-    return not suffix or domain == suffix or domain.endswith(suffix if suffix.startswith(".") else f".{suffix}")
+    is_subdomain = domain.endswith("." + constraint.lower().removeprefix("."))
+    return not constraint or domain == constraint.lower() or is_subdomain
 
 
 def _wildcard_reaches(name: Name, constraint: str) -> bool:
     """Return whether a name such as ``*.example.com`` could stand for an excluded one, such as ``a.example.com``."""
-    label, _, parent = name.value.lower().partition(".")
-    return name.kind == DNS and label.startswith("*") and parent == constraint.lower().partition(".")[2] != ""
+    is_wildcard = name.kind == DNS and name.value.startswith("*")
+    parent = name.value.lower().partition(".")[2]
+    has_same_parent = parent == constraint.lower().partition(".")[2]
+    return is_wildcard and bool(parent) and has_same_parent
