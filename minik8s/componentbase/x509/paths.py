@@ -13,7 +13,7 @@ import warnings
 from collections.abc import Sequence
 from typing import Any
 
-from minik8s.componentbase.x509.certificate import Certificate
+from minik8s.componentbase.x509.certificate import Certificate, CertificateError
 
 #: ``_ssl.ENCODING_DER``
 _DER = 2
@@ -34,6 +34,7 @@ if sys.version_info < (3, 13):
         ("_SSLSocket", "get_unverified_chain"),
         ("Certificate", "public_bytes"),
     ]
+_has_refused_a_forgery = False
 
 
 def check_ssl_hooks() -> None:
@@ -48,6 +49,9 @@ def openssl_context(side: ssl._SSLMethod, anchors: Sequence[bytes]) -> ssl.SSLCo
     """Return a context in which each of these DER certificates is trusted, and RSA keys may have 1024 bits."""
     context = ssl.SSLContext(side)
     context.check_hostname = False
+    # For a client this means "required". A server's connection keeps its own mode when it switches to this context,
+    # but if it ever took over the default, none, OpenSSL would report a path that it has refused.
+    context.verify_mode = ssl.CERT_OPTIONAL
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.set_ciphers("DEFAULT:@SECLEVEL=1")
     if anchors:
@@ -67,12 +71,29 @@ def chain_of(connection: Any, *, verified: bool) -> list[bytes]:
 def by_openssl(presented: Sequence[Certificate], anchors: Sequence[Certificate]) -> list[bytes]:
     """Return the path that OpenSSL validates for a server's certificates, in DER; empty if it refuses them.
 
-    Python offers that verifier only within a handshake. So a client in memory is shown the first two messages of a
-    TLS 1.2 server. If it then waits for the third, it has accepted the certificates.
+    OpenSSL also reports a path that it has refused, and only the failure of the handshake tells the two apart. So no
+    path counts until a certificate with a spoilt signature has been seen to fail.
     """
+    global _has_refused_a_forgery
     suite = _RSA_SUITE if presented[0].key_type == "RSA" else _ECDSA_SUITE
+    leaf, *intermediates = (certificate.raw for certificate in presented)
+    path = _path_in_handshake(suite, [leaf, *intermediates], anchors)
+    if path and not _has_refused_a_forgery:
+        forged = leaf[:-1] + bytes([leaf[-1] ^ 0x80])  # a certificate ends with its signature
+        if _path_in_handshake(suite, [forged, *intermediates], anchors):
+            raise CertificateError(f"cannot verify certificates: {ssl.OPENSSL_VERSION} did not refuse a forged one")
+        _has_refused_a_forgery = True
+    return path
+
+
+def _path_in_handshake(suite: bytes, sent: list[bytes], anchors: Sequence[Certificate]) -> list[bytes]:
+    """Run OpenSSL's verifier, which Python offers only within a handshake.
+
+    A client in memory is shown a TLS 1.2 server's first two messages, ServerHello and Certificate. If it then waits
+    for the third, it has accepted the certificates.
+    """
     hello = b"\x03\x03" + bytes(32) + b"\0" + suite + b"\0" + _sized(2, _HELLO_EXTENSIONS)
-    certificates = _sized(3, b"".join(_sized(3, certificate.raw) for certificate in presented))
+    certificates = _sized(3, b"".join(_sized(3, certificate) for certificate in sent))
     messages = b"\x02" + _sized(3, hello) + b"\x0b" + _sized(3, certificates)
     incoming = ssl.MemoryBIO()
     for start in range(0, len(messages), _MAX_RECORD_BYTES):

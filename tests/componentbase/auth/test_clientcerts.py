@@ -22,7 +22,7 @@ from minik8s.componentbase.x509.verify import Pool, verify_client, verify_server
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator
 from tests.componentbase.x509 import chains, traits
 from tests.componentbase.x509.issuing import Template, encode, issue, private_key
-from tests.componentbase.x509.uses import Peer
+from tests.componentbase.x509.uses import Peer, handshake
 
 CA = Template(traits.name("ca"), {"basic": BasicConstraints(True, None)})
 LEAF = Template(traits.name("leaf"), {})
@@ -163,3 +163,54 @@ def test_a_certificate_that_the_callback_missed_is_not_taken_for_none(
     monkeypatch.setattr(clientcerts, "_on_message", lambda *_: None)
     with pytest.raises(CertificateError, match="did not report"):
         clientcerts.verified(connect("plain", tmp_path))
+
+
+@pytest.mark.parametrize("description", ["leaf:forged", "self-signed"])
+@pytest.mark.parametrize("shown", [[], [b"compressed"], [signed(LEAF, "leaf", "other").raw]])
+def test_a_callback_that_is_shown_other_bytes_admits_nobody(tmp_path, monkeypatch, description, shown):
+    monkeypatch.setattr(clientcerts, "_certificates", lambda *_: shown)
+    with pytest.raises(ssl.SSLError, match="certificate verify failed"):
+        clientcerts.verified(connect(description, tmp_path))
+
+
+def test_a_forgery_that_the_handshake_lets_through_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(clientcerts, "_needs_openssl", lambda *_: False)
+    connection = connect("leaf:forged", tmp_path)
+    with pytest.raises(CertificateError, match="unknown authority"):
+        clientcerts.verified(connection)
+
+
+def test_a_forgery_fails_also_with_the_settings_of_the_context_that_is_switched_to(tmp_path):
+    peer = Peer(chains.generate("leaf:forged"), tmp_path)
+    judging = paths.openssl_context(ssl.PROTOCOL_TLS_SERVER, [*pem_blocks(peer.chain.bundle.encode())])
+    (tmp_path / "own.pem").write_text(peer.chain.sent + peer.chain.key)
+    judging.load_cert_chain(tmp_path / "own.pem")
+    with pytest.raises(ssl.SSLCertVerificationError, match="signature failure"):
+        handshake(peer.context(ssl.PROTOCOL_TLS_CLIENT), judging, traits.HOST)
+
+
+def judge_server(description: str):
+    chain = chains.generate(description)
+    presented = [*map(parse, pem_blocks(chain.sent.encode()))]
+    return verify_server(presented, Pool.from_pem(chain.bundle.encode()), traits.HOST, time.time())
+
+
+def test_an_openssl_that_goes_on_after_a_refusal_is_not_believed(monkeypatch):
+    def lenient(anchors):
+        context = paths.openssl_context(ssl.PROTOCOL_TLS_CLIENT, anchors)
+        context.verify_mode = ssl.CERT_NONE
+        return context
+
+    monkeypatch.setattr(paths, "_client_context", lenient)
+    monkeypatch.setattr(paths, "_has_refused_a_forgery", False)
+    for description in ("leaf:forged", "plain"):
+        with pytest.raises(CertificateError, match="did not refuse a forged one"):
+            judge_server(description)
+
+
+@pytest.mark.parametrize("outcome", [ssl.SSLWantReadError, ssl.SSLError, None], ids=["waits", "fails", "returns"])
+def test_an_openssl_that_does_not_read_the_fabricated_hello_vouches_for_nothing(monkeypatch, outcome):
+    monkeypatch.setattr(ssl.SSLObject, "do_handshake", Mock(side_effect=outcome))
+    assert judge_server("plain"), "cryptography validates it"
+    with pytest.raises(CertificateError, match="unknown authority"):
+        judge_server("leaf:forged")
