@@ -17,7 +17,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import joinedhost
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.registry import provider_of, store_members
+from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import failure, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -44,20 +44,14 @@ def has_joined(home: Home) -> bool:
     return home.exists() and Spec.load(home).host_is_node
 
 
-def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
+def resume(home: Home, progress: Progress, timeout: float, *, boot: bool, dry_run: bool = False) -> int:
     """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
     from minik8s.cluster.host.networking import overlaps
-    from minik8s.cluster.operations import faults
-    from minik8s.cluster.operations.health import lockouts
-    from minik8s.cluster.operations.nodes import joining
+    from minik8s.cluster.operations.lifecycle import up as starting
 
-    faults.end_all(home, progress)
-    try:
-        joining.resume(home, progress, timeout)
-    except ClusterError as error:
-        raise ClusterError("\n".join([str(error), *lockouts.problems(provider_of(home))])) from None
+    starting.up(starting.UpOptions(home.name, timeout=timeout, dry_run=dry_run), progress)
     overlaps.report(Spec.load(home), progress)
-    if boot:
+    if boot and not dry_run:
         from minik8s.cluster.processes import boot as systemd
 
         enabled = systemd.enable(home)
@@ -77,7 +71,8 @@ def up(options: UpFlags, progress: Progress) -> int:
             "this machine is a node of a cluster on another one: up resumes it, and takes only --boot, "
             "or on a control plane --config and --listen"
         )
-    return resume(Home(options.name), progress, options.timeout or _JOINED_TIMEOUT, boot=options.boot)
+    timeout = options.timeout or _JOINED_TIMEOUT
+    return resume(Home(options.name), progress, timeout, boot=options.boot, dry_run=options.dry_run)
 
 
 def leave(home: Home, *, purge: bool = False, grace_period: float | None = None) -> bool:

@@ -118,6 +118,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         kubernetes_version=getattr(options, "kubernetes_version", None),
         subnet=getattr(options, "subnet", None),
         service_cidr=getattr(options, "service_cidr", None),
+        dry_run=getattr(options, "dry_run", False),
     )
 
 
@@ -132,7 +133,7 @@ def _up(options: UpFlags) -> int:
 
     progress = Progress()
     start = up_config.read(options)
-    if (home := Home(options.name)).exists():
+    if (home := Home(options.name)).exists() and not options.dry_run:
         from minik8s.cluster.operations.lifecycle import booting  # a new cluster does not need this import
 
         _note_changed_environment(home, progress)
@@ -144,6 +145,8 @@ def _up(options: UpFlags) -> int:
 
     deadline = deadline_of(options)
     result = start(up_options(options), progress)
+    if options.dry_run:
+        return 0
     overlaps.report(result.spec, progress)
     update_hub(result.home)
     code = 0

@@ -25,16 +25,15 @@ def main(argv: list[str]) -> int:
     signal.signal(signal.SIGTERM, interrupt)
     try:
         name = selection.cluster(options.name)
-        upgrade(Home(name), Progress(), options.timeout)
+        upgrade(Home(name), Progress(), options.timeout, dry_run=options.dry_run)
+        if options.dry_run:
+            return 0
         update_hub(Home(name))
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        print(
-            "interrupted: the cluster is running processes of both versions; run mk8s upgrade again to finish",
-            file=sys.stderr,
-        )
+        print("interrupted", file=sys.stderr)
         return 130
     print(f"cluster {name} runs {BUILD}")
     return 0

@@ -84,7 +84,7 @@ LOCAL = (
 machine's own address; needs --listen
         --boot=false: start the cluster at every system boot (systemd)
         --merge-kubeconfig=false: also add the cluster to your own kubeconfig
-        {CLUSTER}""",
+        {_LIST_PHASES}{CLUSTER}""",
     ),
     Command(
         "down",
@@ -107,7 +107,7 @@ machine's own address; needs --listen
         description="Upgrade a running cluster to this version of minik8s, one process at a time. Pods keep running "
         "and the API stays available. Run it with the new version's mk8s, or with the old one's to roll back. Run it "
         "on every machine of the cluster.",
-        flags=f"{_NAME}--timeout=2m <DURATION>: how long to wait for each process (default: 2m)",
+        flags=f"{_NAME}{_LIST_PHASES}--timeout=2m <DURATION>: how long to wait for each process (default: 2m)",
     ),
     Command(
         "status",

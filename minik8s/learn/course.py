@@ -222,7 +222,7 @@ class Course:
                 self._start_without_advice()
             elif stalecode.warning(self.home):
                 self.progress.note("minik8s has changed: upgrading the course's cluster, with your work in it")
-                upgrade(self.home, Progress(quiet=True), _UPGRADE_SECONDS)
+                upgrade(self.home, Progress(quiet=True), _UPGRADE_SECONDS, verifies=False)  # it may be broken
         except ClusterError as error:
             raise CourseError(f"{error}\nTo give up what is in the cluster, and start over: mk8s learn reset") from None
 

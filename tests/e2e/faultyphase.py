@@ -1,6 +1,8 @@
 """Runs ``mk8s ARGUMENTS``, and fails or is killed once a phase has done its work.
 
 python -m tests.e2e.faultyphase fail|kill PHASE ALL,THE,PHASES ARGUMENTS...
+
+An empty list of phases is not checked.
 """
 
 import dataclasses
@@ -29,7 +31,7 @@ def inject(fault, target, expected):
         return dataclasses.replace(phase, run=faulty) if phase.name == target else phase
 
     def run_with_fault(phases, *arguments, **options):
-        assert [phase.name for phase in phases] == expected, "the test's table lacks a phase"
+        assert expected in ("", ",".join(phase.name for phase in phases)), "the test's table lacks a phase"
         runner.run = run
         run([with_fault(phase) for phase in phases], *arguments, **options)
 
@@ -37,6 +39,6 @@ def inject(fault, target, expected):
 
 
 if __name__ == "__main__":
-    inject(sys.argv[1], sys.argv[2], sys.argv[3].split(","))
+    inject(sys.argv[1], sys.argv[2], sys.argv[3])
     del sys.argv[1:4]
     raise SystemExit(main())

@@ -83,7 +83,7 @@ def test_nodes_keep_their_own_files_and_leave_the_machines_alone(mine: Running, 
     assert "the nodes keep running" in failed.stderr
     on(mine, "node-2", "rm /etc/default/kubelet; /etc/init.d/kubelet stop")
     address = mine.spec.api_url()
-    assert "started the kubelet of node-2, which was stopped" in mine.up().stdout
+    assert "started the kubelet of node-2, which was stopped" in mine.up("--config", str(config_file)).stdout
     assert mine.spec.api_url() == address
     assert on(mine, "node-2", f"cat {written[0]} {written[1]} {host_path}/mark").stdout.startswith("10.96.0.1 ")
     changed = on(mine, "node-1", "grep -l -e --v=2 -e '# mine' /etc/kubernetes/manifests/*").stdout

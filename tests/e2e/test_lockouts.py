@@ -16,7 +16,7 @@ import pytest
 
 from minik8s.cluster.operations.health.status import status_of
 from minik8s.cluster.state.home import Home
-from tests.e2e import compose_stack
+from tests.e2e import compose_stack, faultyphase
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(1800)]  # the setup may build an image
@@ -65,6 +65,13 @@ class Owner:
     def resume(self):
         self.mk8s("down", "--grace-period=0")
         return self.mk8s("up", check=False)
+
+    def select_controllers(self, names):
+        """Prepare a change of the flag ``--controllers``, and return the arguments of ``mk8s`` that apply it."""
+        config = json.loads((self.folder / "cluster.yaml").read_text())
+        config["flags"]["controllers"] = {"controllers": names}
+        (self.folder / "changed.yaml").write_text(json.dumps(config))
+        return "up", f"--config={self.folder}/changed.yaml"
 
     def fill_disk(self):
         self.run("sh", "-c", f"{FILL} >{self.disk}/filler", check=False)
@@ -173,6 +180,12 @@ class Compose(Owner):
         self.mk8s("down")
         self.compose("start", "admin")
         return self.mk8s("up", check=False)
+
+    def select_controllers(self, names):
+        file = self.home.path / "compose/docker-compose.yml"
+        flag = f" --controllers={names}" if names else ""
+        file.write_text(re.sub(r"(?<=minik8s\.controllers)( --controllers=\S+)?", flag, file.read_text()))
+        return ("up",)
 
     def fill_disk(self):
         self.compose("exec", "-T", "admin", "sh", "-c", f"{FILL} >/pods/filler", check=False)
@@ -385,6 +398,26 @@ def test_the_tools_name_the_cause_and_their_advice_works(owner, way):
         assert_names(failed, row)
         assert "running, so that you can repair" in failed.stdout
     row.unlock(owner, outputs[0])
+    assert_recovers(owner)
+
+
+def test_up_refuses_a_bad_flag_and_takes_back_one_that_fails(owner):
+    def controllers():
+        rows = json.loads(owner.mk8s("status", "-o", "json", check=False).stdout)["processes"]
+        return next(row["pid"] for row in rows if row["name"] == "controllers")
+
+    before = controllers()
+    refused = owner.mk8s(*owner.select_controllers("deploymnt"), check=False)
+    assert re.search("controllers.* could not start with .*deploymnt", refused.stdout), refused.stdout
+    assert controllers() == before
+
+    faulty = (sys.executable, "-P", faultyphase.__file__, "fail", "wait", "")
+    failed = owner.run(*faulty, *owner.select_controllers("deployment"), check=False)
+    owner.select_controllers("")
+    assert "wait failed\nthe changes were undone" in failed.stdout, failed.stdout
+    assert controllers() != before
+    owner.mk8s("create", "namespace", "undone")
+    eventually(lambda: "default" in owner.mk8s("get", "sa", "-n", "undone").stdout, "all controllers run again", 120)
     assert_recovers(owner)
 
 

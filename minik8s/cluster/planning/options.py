@@ -20,6 +20,7 @@ class UpOptions(Modes):
     - ``service_cidr`` is the Services' range, or one of each IP family, comma-separated.
     - ``provider`` is ``supervisor`` or ``compose``.
     - ``timeout`` is in seconds; None waits as long as there is progress.
+    - ``dry_run`` only runs the checks, and lists the phases.
     """
 
     name: str = "default"
@@ -41,3 +42,4 @@ class UpOptions(Modes):
     kubernetes_version: str | None = None
     system_pods: str = "none"
     service_cidr: str | None = None
+    dry_run: bool = False

@@ -1,5 +1,7 @@
 """The runner of operations, and its verification of workloads."""
 
+import signal
+
 import pytest
 
 from minik8s.cluster import ClusterError
@@ -69,6 +71,14 @@ def test_a_failure_is_undone_or_must_be_repeated(home, failing, irreversible, st
 
 def test_ctrl_c_is_undone(home):
     assert run(home, "b", error=KeyboardInterrupt)[0] == "a b undo-b undo-a"
+
+
+def test_a_second_ctrl_c_is_held_off_only_during_the_undo():
+    handler = signal.getsignal(signal.SIGTERM)
+    with runner.uninterrupted() as received:
+        signal.raise_signal(signal.SIGTERM)
+    assert received == [signal.SIGTERM]
+    assert signal.getsignal(signal.SIGTERM) is handler
 
 
 def test_only_a_repetition_that_succeeds_ends_an_unfinished_operation(home):

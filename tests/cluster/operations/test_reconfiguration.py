@@ -6,7 +6,8 @@ import pytest
 
 from minik8s.apiserver.encryption import _offline
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import reconfiguration
+from minik8s.cluster.operations._phases import reconfiguration, runner
+from minik8s.cluster.operations._phases.journal import journal_of_up, unfinished
 from minik8s.cluster.operations.recovery import repair
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
@@ -33,6 +34,48 @@ async def test_an_object_needs_its_own_key_for_its_own_resource(tmp_path, provid
     assert await _offline._is_readable(configured, KEY.removeprefix("/registry/"), KEY.encode(), stored) == is_readable
 
 
+def checked(spec, stored, home, *, is_requested=True):
+    """Check a change, and return the flags whose files were edited."""
+    change = reconfiguration.Change(copy.deepcopy(spec), stored, journal_of_up(home), QUIET, is_requested=is_requested)
+    change.check()
+    return change.edited
+
+
+@pytest.mark.parametrize("was_killed", [False, True])
+@pytest.mark.parametrize(
+    ("settings", "goes_back"),
+    [
+        ({"flags": {"scheduler": ["--v=2"]}, "proxy": "nftables"}, True),
+        ({"flags": {"apiserver": ["--encryption-provider-config=/keys"]}}, False),
+        ({"upstream": {"scheduler": "/kube-scheduler"}}, False),
+    ],
+)
+def test_settings_that_fail_go_back_where_that_is_safe(tmp_path, settings, goes_back, was_killed):
+    home = Home("demo", tmp_path)
+    home.create()
+    before = {"proxy": "iptables"}
+    Spec("demo", settings=before).save(home)
+    spec = Spec("demo", settings=before | settings)
+
+    def plan():
+        journal = journal_of_up(home)
+        change = reconfiguration.Change(spec, Spec.load(home), journal, QUIET, is_requested=True)
+        return change.phases(runner.nothing), journal
+
+    def launch():
+        spec.save(home)
+        raise ClusterError("it crashes")
+
+    if was_killed:
+        plan()[1].begin("launch")
+        spec.save(home)
+    phases, journal = plan()
+    with pytest.raises(ClusterError, match="it crashes"):
+        runner.run([*phases, runner.Phase("launch", "", launch, undo=runner.nothing)], journal, QUIET)
+    assert Spec.load(home).settings == (before if goes_back else before | settings)
+    assert bool(unfinished(home)) == (was_killed or not goes_back)
+
+
 @pytest.mark.long
 def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_path):
     home = stopped_cluster(tmp_path)
@@ -40,14 +83,14 @@ def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_
     flag = f"--encryption-provider-config={tmp_path}/keys"
     stored.settings["flags"] = {"apiserver": [flag]}
     [keys] = write_keys(tmp_path / "keys", key("one"), IDENTITY)
-    reconfiguration.check(stored, None, home, QUIET, is_requested=True)
-    spec = copy.deepcopy(stored)
-    assert not reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
+    reconfiguration.record_versions(stored)
+    spec = stored
+    assert not checked(spec, stored, home)
 
     write_keys(tmp_path / "keys", key("one"))
     with pytest.raises(ClusterError, match=f"cannot read 1 of the stored objects, such as {KEY}"):
-        reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
-    assert reconfiguration.check(spec, stored, home, QUIET, is_requested=False) == {flag}
+        checked(spec, stored, home)
+    assert checked(spec, stored, home, is_requested=False) == {flag}
     with pytest.raises(ClusterError, match="cannot decrypt the snapshot's copy"):
         repair.restore_snapshot(home, {KEY: keys.seal(VALUE, KEY.encode())}, [], QUIET)
 
@@ -76,5 +119,5 @@ def test_a_component_refuses_its_flags_and_files_without_being_started(tmp_path,
     spec = copy.deepcopy(stored)
     spec.settings["flags"] = {component: flags.replace("FILE", str(tmp_path / "file")).split()}
     with pytest.raises(ClusterError, match=f"^{component}.* nothing was changed: .*{error}"):
-        reconfiguration.check(spec, stored, home, QUIET, is_requested=True)
+        checked(spec, stored, home)
     assert not home.path.exists()

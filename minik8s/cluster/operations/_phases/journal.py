@@ -17,9 +17,11 @@ class Journal:
     """One operation's record. ``command`` is what finishes the operation.
 
     ``facts`` are what its checks saw before the first change, in JSON. A repetition starts with the earlier attempt's.
+    Unless it is ``durable`` or has facts, the record costs no fsync, and a power cut may lose it.
     """
 
-    def __init__(self, home: Home, operation: str, command: str) -> None:
+    def __init__(self, home: Home, operation: str, command: str, *, durable: bool = True) -> None:
+        self._durable = durable
         self.home = home
         self.command = command
         folder, prefix = _place(home)
@@ -30,14 +32,17 @@ class Journal:
     def begin(self, phase: str) -> None:
         """Record that a phase is about to run. A cluster that has no directory at the moment gets no record."""
         if self._file.parent.is_dir():
-            statefile.write(self._file, orjson.dumps({"command": self.command, "phase": phase, "facts": self.facts}))
+            self._durable = self._durable or any(self.facts.values())
+            record = {"command": self.command, "phase": phase, "facts": self.facts}
+            statefile.write(self._file, orjson.dumps(record), durable=self._durable)
 
     def finish(self, moved_to: Home | None = None) -> None:
         """Remove the record. ``moved_to`` is where the cluster's directory is, if it has moved."""
         file = moved_to.run / self._file.name if moved_to else self._file
         if file.exists():
             file.unlink()
-            statefile.sync(file.parent)
+            if self._durable:
+                statefile.sync(file.parent)
 
     def revert(self) -> None:
         """Forget this attempt, which was undone. An earlier one is still unfinished."""
@@ -45,6 +50,11 @@ class Journal:
             statefile.write(self._file, orjson.dumps(self._earlier))
         else:
             self.finish()
+
+
+def journal_of_up(home: Home) -> Journal:
+    """Return the journal of a start. It is named after the changes of flags, which were the first to have one."""
+    return Journal(home, "flags", f"mk8s up --name {home.name}", durable=False)
 
 
 def unfinished(home: Home) -> list[str]:

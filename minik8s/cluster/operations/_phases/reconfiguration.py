@@ -1,132 +1,154 @@
-"""Changes the components' flags: notices edited files, checks the new settings, and goes back if they do not work."""
+"""Changes a cluster's settings: notices edited files, validates the new flags, and goes back if they do not work."""
 
-import asyncio
 import copy
 import os
-from collections.abc import Callable
+from collections.abc import Mapping
+from functools import partial
 from typing import Any, cast
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.deadline import STALL_TIMEOUT
-from minik8s.cluster.operations._phases import runner
 from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations._phases.runner import Phase, Step
 from minik8s.cluster.operations._rewrites import userfiles
-from minik8s.cluster.planning import flagfiles
+from minik8s.cluster.planning import flagfiles, kubeadm
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.overrides import MODULES
+from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.planning.plan import flags_of
+from minik8s.cluster.planning.upstream.selection import nodes_with
 from minik8s.cluster.processes import control, flagcheck
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import wait
+from minik8s.cluster.state.variants import Kubeadm
 
-#: The journal's fact with the flags that last worked.
+#: The journal's fact with the settings that last worked. None stands for one that was not set.
 _PREVIOUS = "previous"
+#: The settings that only describe others, and so go back with them.
+_RECORDS = ("file-versions", "synced")
+#: With these, other programs or machines get at the cluster's data, so there is no safe way back.
+_IRREVERSIBLE = {"upstream", "hollow", "machines", "store", "wireguard"}
 
 
-def apply(
-    spec: Spec, stored: Spec | None, home: Home, progress: Progress, start: Callable[[], None], *, is_requested: bool
-) -> None:
-    """Check the flags of ``spec``, and call ``start``, which stores it and waits until the cluster is usable.
+class Change:
+    """What changes from ``stored`` to ``spec``, which gets the versions of its flags' files.
 
-    If that fails, a running cluster gets its previous flags back. The caller holds the cluster's lock.
+    A stopped cluster is checked only if the change ``is_requested``: a plain resume must start, for its repair.
     """
-    edited = check(spec, stored, home, progress, is_requested=is_requested)
-    journal = Journal(home, "flags", f"mk8s up --name {home.name} --config FILE")
 
-    def restart() -> None:
-        _stop_readers(edited, home, progress)
-        start()
+    def __init__(self, spec: Spec, stored: Spec, journal: Journal, progress: Progress, *, is_requested: bool) -> None:
+        self._spec = spec
+        self._stored = copy.deepcopy(stored)
+        self._journal = journal
+        self._home = journal.home
+        self._progress = progress
+        self._is_running = bool(control.supervisor_alive(journal.home))
+        self._is_checked = is_requested or self._is_running
+        #: The flags whose files have changed.
+        self.edited = record_versions(spec)
+        old = cast("dict[str, Any]", self._stored.settings)
+        names = (old.keys() | spec.settings.keys()) - {"removed", *_RECORDS}
+        changed = {name: old.get(name) for name in names if old.get(name) != spec.settings.get(name)}
+        self._previous: dict[str, Any] = changed | journal.facts.pop(_PREVIOUS, {})
 
-    if stored and control.supervisor_alive(home) and _can_go_back(spec, stored, home, edited):
-        if _flag_settings(spec) != _flag_settings(stored):
-            journal.facts.setdefault(_PREVIOUS, _flag_settings(stored))
-        if previous := journal.facts.get(_PREVIOUS):
-            phase = Phase("restart", "restart the components", restart, undo=lambda: _go_back(home, previous, progress))
-            runner.run([phase], journal, progress)
+    def check(self) -> None:
+        """Raise ClusterError if a component refuses its flags or files, or the new encryption would lose objects."""
+        if not self._is_checked:
             return
-    restart()
-    journal.finish()
+        if self._changes_encryption():
+            _require_readable(self._spec, self._home, self._progress)
+        if "upstream" in self._previous:  # the flags may be meant for the other binary
+            return
+        alike = {(process.module, frozenset(flags)): process for process, flags in self.affected()}
+        for process in alike.values():
+            if process.module in MODULES.values() and not process.program:
+                flagcheck.validate(process)
+
+    def affected(self) -> list[tuple[Process, set[str]]]:
+        """List the existing components whose flags change, each with the flags that it gains, loses or reads again."""
+        names = self._previous.keys() & {"flags", "replaced-flags", "proxy"}
+        if not names and not self.edited:
+            return []
+
+        def planned(settings: Mapping[str, Any]) -> list[Process]:
+            spec = copy.deepcopy(self._stored)
+            _update(spec, {name: settings.get(name) for name in names})
+            return _components(spec, self._home)
+
+        before = {process.name: set(process.flags) - self.edited for process in planned(self._previous)}
+        changes = [(each, set(each.flags) ^ before.get(each.name, set())) for each in planned(self._spec.settings)]
+        return [(process, flags) for process, flags in changes if flags]
+
+    def phases(self, restart: Step) -> list[Phase]:
+        """Return the phase that precedes the launch, if anything changes. ``restart`` launches the spec, and waits."""
+        names = sorted([*self._previous.keys() - set(_RECORDS), *(self.edited if self._is_running else ())])
+        if not names:
+            return []
+        undo = None
+        if self._can_go_back():
+            previous = {name: self._stored.settings.get(name) for name in _RECORDS} | self._previous
+            self._journal.facts[_PREVIOUS] = previous
+            undo = partial(self._go_back, previous, restart)
+        stop_readers = partial(_stop_readers, self.edited, self._home, self._progress)
+        return [Phase("settings", f"change {', '.join(names)}", stop_readers, undo=undo)]
+
+    def verification(self) -> list[Phase]:
+        """Return the phase that waits for the workloads. With another kubelet, they wait for the user's images."""
+        same_kubelets = nodes_with(self._spec, "kubelet") == nodes_with(self._stored, "kubelet")
+        if not (self._is_running and same_kubelets and (self._previous or self.edited)):
+            return []
+        from minik8s.cluster.operations._phases import verify  # slow to import
+
+        return [verify.workloads(self._journal, self._progress, restarts_pods=False)]
+
+    def _can_go_back(self) -> bool:
+        """Return whether the settings alone change, and safely: new encryption keys may be in use at once."""
+        same_size = (self._spec.node_names, self._spec.apiservers) == (self._stored.node_names, self._stored.apiservers)
+        is_safe = _IRREVERSIBLE.isdisjoint(self._previous) and not self._changes_encryption()
+        return bool(self._previous) and same_size and is_safe
+
+    def _changes_encryption(self) -> bool:
+        new, old = (userfiles.path_of(each, self._home, flagfiles.ENCRYPTION) for each in (self._spec, self._stored))
+        return new != old or f"{flagfiles.ENCRYPTION}={new}" in self.edited
+
+    def _go_back(self, previous: dict[str, Any], restart: Step) -> None:
+        self._progress.note("going back to the previous settings")
+        saved = Spec.load(self._home)
+        for spec in (saved, self._spec):
+            _update(spec, previous)
+        saved.save(self._home)
+        if control.supervisor_alive(self._home):
+            restart()
 
 
-def _can_go_back(spec: Spec, stored: Spec, home: Home, edited: set[str]) -> bool:
-    """Return whether the flags alone change, and safely: new encryption keys may be in use at once."""
-    same_processes = spec.node_names == stored.node_names and _has_same_binaries(spec, stored)
-    return same_processes and not _changes_encryption(spec, stored, home, edited)
-
-
-def _has_same_binaries(spec: Spec, stored: Spec) -> bool:
-    """Return whether both run the same programs, as the supervisor's own processes."""
-    is_supervised = not spec.uses_compose and not spec.has_kubeadm_layout
-    return is_supervised and spec.settings.get("upstream") == stored.settings.get("upstream")
-
-
-def _changes_encryption(spec: Spec, stored: Spec, home: Home, edited: set[str]) -> bool:
-    config, previous = (userfiles.path_of(each, home, flagfiles.ENCRYPTION) for each in (spec, stored))
-    return config != previous or f"{flagfiles.ENCRYPTION}={config}" in edited
-
-
-def _flag_settings(spec: Spec) -> dict[str, Any]:
-    return {"flags": spec.settings.get("flags", {}), "replaced-flags": spec.settings.get("replaced-flags", [])}
-
-
-def _with_flags(spec: Spec, flag_settings: dict[str, Any]) -> Spec:
-    changed = copy.deepcopy(spec)
-    cast("dict[str, Any]", changed.settings).update(flag_settings)
-    return changed
-
-
-def _go_back(home: Home, previous: dict[str, Any], progress: Progress) -> None:
-    from minik8s.cluster.operations.health import readiness  # slow to import
-
-    progress.note("going back to the previous flags")
-    spec = _with_flags(Spec.load(home), previous)
-    spec.save(home)
-    control.ask_once(home, {"do": "reload"})
-    plan = full_plan(spec, home)
-    try:
-        asyncio.run(wait.within(readiness.all_healthy(home, plan.processes), STALL_TIMEOUT))
-    except TimeoutError:
-        raise ClusterError(asyncio.run(readiness.describe_unhealthy(home, plan, STALL_TIMEOUT))) from None
-
-
-def check(spec: Spec, stored: Spec | None, home: Home, progress: Progress, *, is_requested: bool) -> set[str]:
-    """Record the versions of the flags' files in ``spec``, and return the flags whose files changed since ``stored``.
-
-    Raises ClusterError for flags or files that their component refuses, and for a change of the encryption that loses
-    objects. A stopped cluster is checked only if new flags ``is_requested``: a plain resume must start, so that the
-    cluster can be repaired.
-    """
-    if spec.has_kubeadm_layout:  # the paths are a node's
+def record_versions(spec: Spec) -> set[str]:
+    """Record the versions of the flags' files in ``spec``, and return the flags whose files have changed."""
+    if isinstance(spec.layout, Kubeadm):  # the paths are a node's
         return set()
-    known = stored.settings.get("file-versions", {}) if stored else {}
-    groups = [*spec.settings.get("flags", {}).values(), flags_of(**spec.settings.get("store-elsewhere", {}))]
+    known = spec.settings.get("file-versions", {})
+    groups = [*spec.settings.get("flags", {}).values(), flags_of(**spec.store.flags)]
     arguments = [argument for group in groups for argument in group if flagfiles.is_copied(argument)]
     versions = dict(zip(arguments, map(os.path.basename, flagfiles.pack(arguments)["flags"]), strict=True))
-    # A copy from another machine has its version for a name.
-    edited = {flag for flag, version in versions.items() if version != known.get(flag, os.path.basename(flag))}
-    if stored and (is_requested or control.supervisor_alive(home)):
-        if _changes_encryption(spec, stored, home, edited):
-            _require_readable(spec, home, progress)
-        if _has_same_binaries(spec, stored) and (edited or _flag_settings(spec) != _flag_settings(stored)):
-            _validate(spec, stored, home, edited)
     if versions or known:
         spec.settings["file-versions"] = versions
-    return edited
+    # A copy from another machine has its version for a name.
+    return {flag for flag, version in versions.items() if version != known.get(flag, os.path.basename(flag))}
 
 
-def _validate(spec: Spec, stored: Spec, home: Home, edited: set[str]) -> None:
-    """Have each component whose flags or files change validate them. Replicas that change alike need it only once."""
-    before = {process.name: set(process.flags) for process in full_plan(stored, home).processes}
-    affected = {}
-    for process in full_plan(_with_flags(stored, _flag_settings(spec)), home).processes:
-        changes = (set(process.flags) ^ before.get(process.name, set())) | edited.intersection(process.flags)
-        if changes and process.module in MODULES.values() and not process.program:
-            affected[process.module, frozenset(changes)] = process
-    for process in affected.values():
-        flagcheck.validate(process)
+def _update(spec: Spec, values: dict[str, Any]) -> None:
+    settings = cast("dict[str, Any]", spec.settings)
+    settings.update(copy.deepcopy(values))
+    for name in (name for name, value in values.items() if value is None):
+        del settings[name]
+
+
+def _components(spec: Spec, home: Home) -> list[Process]:
+    """Plan every component as a process of this machine, without the flags that name a node's own files."""
+    if not isinstance(spec.layout, Kubeadm):
+        return full_plan(spec, home).processes
+    for flags in spec.settings.get("flags", {}).values():
+        flags[:] = [flag for flag in flags if flag.partition("=")[0] not in flagfiles.PATH_FLAGS]
+    return kubeadm.ordinary_plan(spec, home).processes
 
 
 def _stop_readers(edited: set[str], home: Home, progress: Progress) -> None:

@@ -15,8 +15,13 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure
+from minik8s.cluster.state.home import Home
 
-_Step = Callable[[], object]
+Step = Callable[[], object]
+
+
+def nothing() -> None:
+    """The ``undo`` of a phase whose changes may stay, or go with those of an earlier phase."""
 
 
 @dataclass(frozen=True)
@@ -26,40 +31,50 @@ class Phase:
     - ``description`` follows the word "would" in a dry run.
     - ``check`` runs before any phase of the operation does, and changes nothing.
     - ``undo`` also runs if ``run`` failed halfway. Leave it out where going back is impossible or unsafe.
-    - ``changes_cluster`` is false for a phase that only reads, or works on scratch files that its ``undo`` removes.
+    - ``recover`` gets the error of this or a later phase, even if nothing can be undone. It returns advice, or "".
+    - ``changes_cluster`` is false for a phase that leaves nothing to finish: it only reads, mends what is broken, or
+      works on scratch files that its ``undo`` removes.
     """
 
     name: str
     description: str
-    run: _Step
+    run: Step
     _: KW_ONLY
-    check: _Step | None = None
-    undo: _Step | None = None
+    check: Step | None = None
+    undo: Step | None = None
+    recover: Callable[[BaseException], str] | None = None
     changes_cluster: bool = True
 
 
-def run(phases: Sequence[Phase], journal: Journal, progress: Progress, *, dry_run: bool = False) -> None:
-    """Check and run the phases or, with ``dry_run``, check and list them. Raises ClusterError."""
-    with failure.exclusively(journal.home, progress.note):
-        for phase in phases:
-            if phase.check:
-                phase.check()
+def run(
+    phases: Sequence[Phase],
+    journal: Journal,
+    progress: Progress,
+    *,
+    dry_run: bool = False,
+    checks: Sequence[Step] = (),
+    explained: Callable[[ClusterError], ClusterError] = lambda error: error,
+) -> None:
+    """Check and run the phases or, with ``dry_run``, check and list them. Raises ClusterError.
+
+    ``checks`` run before the phases' own. ``explained`` adds the causes to a phase's error, before anything is undone.
+    """
+    with locked(journal.home, progress, dry_run=dry_run):
+        for check in filter(None, (*checks, *(phase.check for phase in phases))):
+            check()
         if dry_run:
             for phase in phases:
                 progress.note(f"{phase.name}: would {phase.description}")
             return
         begun: list[Phase] = []
         try:
-            with failure.explained(journal.home):
-                for phase in phases:
-                    if phase.changes_cluster:
-                        journal.begin(phase.name)
-                    begun.append(phase)
-                    progress.update(phase.name, log=False)
-                    phase.run()
+            try:
+                _run_each(phases, begun, journal, progress)
+            except ClusterError as error:
+                raise explained(error) from error.__cause__
         except BaseException as error:
-            with _uninterrupted():
-                advice = _recover(begun, phases[len(begun) :], journal, progress)
+            with uninterrupted():
+                advice = "\n".join(filter(None, _recover(error, begun, phases[len(begun) :], journal, progress)))
             if advice and isinstance(error, ClusterError):
                 raise ClusterError(f"{error}\n{advice}") from None
             if advice:
@@ -68,39 +83,66 @@ def run(phases: Sequence[Phase], journal: Journal, progress: Progress, *, dry_ru
         journal.finish()
 
 
-def _recover(begun: list[Phase], remaining: Sequence[Phase], journal: Journal, progress: Progress) -> str:
+def locked(home: Home, progress: Progress, *, dry_run: bool) -> contextlib.AbstractContextManager[None]:
+    """Hold the cluster's lock. The dry run of a new cluster takes none, since that would create files."""
+    return failure.explained(home) if dry_run and not home.exists() else failure.exclusively(home, progress.note)
+
+
+def _run_each(phases: Sequence[Phase], begun: list[Phase], journal: Journal, progress: Progress) -> None:
+    with failure.explained(journal.home):
+        for phase in phases:
+            if phase.changes_cluster:
+                journal.begin(phase.name)
+            begun.append(phase)
+            progress.update(phase.name, log=False)
+            phase.run()
+
+
+def _recover(
+    error: BaseException, begun: list[Phase], remaining: Sequence[Phase], journal: Journal, progress: Progress
+) -> list[str]:
     """Undo what can be undone after the last phase of ``begun`` has failed. Return what the user must know."""
     changes = [phase for phase in begun if phase.changes_cluster]
     is_reversible = all(phase.undo for phase in changes)
-    repeat = f"to finish, repeat the command: {journal.command}"
+    advice = []
     for phase in reversed(begun):
-        if phase.undo and (is_reversible or not phase.changes_cluster):
-            try:
-                with failure.explained(journal.home):
+        try:
+            with failure.explained(journal.home):
+                if phase.recover:
+                    advice.append(phase.recover(error))
+                if phase.undo and (is_reversible or not phase.changes_cluster):
                     phase.undo()
-            except ClusterError as error:
-                progress.note(f"undoing the phase {phase.name} failed too: {error}")
-                is_reversible = is_reversible and not phase.changes_cluster
+        except ClusterError as second_error:
+            progress.note(f"undoing the phase {phase.name} failed too: {second_error}")
+            is_reversible = is_reversible and not phase.changes_cluster
     if not changes:
-        return ""
+        return advice
     if is_reversible:
         journal.revert()
-        return "the changes were undone"
+        return advice if all(phase.undo is nothing for phase in changes) else ["the changes were undone"]
     only_verification_failed = not any(phase.changes_cluster for phase in (begun[-1], *remaining))
     if only_verification_failed and not all(phase.undo for phase in changes):
         journal.finish()
-        return ""
-    return repeat
+        return advice
+    return [*advice, f"to finish, repeat the command: {journal.command}"]
 
 
 @contextlib.contextmanager
-def _uninterrupted() -> Iterator[None]:
-    """Keep a second Ctrl-C from ending the block. Processes that it starts would inherit ``SIG_IGN``."""
+def uninterrupted(*, also_children: bool = False) -> Iterator[list[int]]:
+    """Keep Ctrl-C from ending the block, which gets a list of the signals that arrive.
+
+    With ``also_children`` they are ignored instead, and for good by the processes that the block starts.
+    """
+    received: list[int] = []
     is_main_thread = threading.current_thread() is threading.main_thread()
     numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP) if is_main_thread else ()
-    handlers = {number: signal.signal(number, lambda *_: None) for number in numbers}
+    handlers = {
+        number: signal.signal(number, signal.SIG_IGN if also_children else lambda caught, _: received.append(caught))
+        for number in numbers
+        if signal.getsignal(number) != signal.SIG_IGN
+    }
     try:
-        yield
+        yield received
     finally:
         for number, handler in handlers.items():
             signal.signal(number, handler)

@@ -1,9 +1,10 @@
-"""Verifies that the workloads which were ready before an operation restarted their pods are ready again."""
+"""Verifies that the workloads which were ready before an operation are ready again."""
 
 import asyncio
 import contextlib
 from collections import Counter
 from collections.abc import Collection, Iterable
+from http import HTTPStatus
 from typing import TypedDict
 
 from minik8s.apimachinery import meta
@@ -16,10 +17,10 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase import wait
-from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
 _FACT = "workloads"
-_LIST_TIMEOUT = 30.0
+_LIST_TIMEOUT = 15.0
 _POLL_INTERVAL = 0.5
 _LISTED = 10
 
@@ -31,8 +32,11 @@ class Baseline(TypedDict):
     containers: list[str]
 
 
-def workloads(journal: Journal, progress: Progress) -> Phase:
-    """Return the phase that waits for this machine's workloads. Its check records which are ready."""
+def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = True) -> Phase:
+    """Return the phase that waits for this machine's workloads. Its check records which are ready.
+
+    If the operation ``restarts_pods``, only new containers count.
+    """
     home = journal.home
 
     def record() -> None:
@@ -41,7 +45,7 @@ def workloads(journal: Journal, progress: Progress) -> Phase:
             return
         try:
             pods = asyncio.run(_pods(home))
-        except (ApiError, TransportError, TimeoutError) as error:  # the operation may be the repair
+        except (ApiError, ConfigError, TransportError, TimeoutError) as error:  # the operation may be the repair
             progress.note(f"cannot list the pods, so their return is not verified: {str(error) or 'no answer'}")
             return
         journal.facts[_FACT] = baseline(pods, provider.spec.node_names, journal.facts.get(_FACT))
@@ -49,7 +53,8 @@ def workloads(journal: Journal, progress: Progress) -> Phase:
     def verify() -> None:
         before: Baseline | None = journal.facts.get(_FACT)
         if before and before["ready"]:
-            asyncio.run(_await_ready(home, before, progress))
+            stale = before["containers"] if restarts_pods else []
+            asyncio.run(_await_ready(home, {"ready": before["ready"], "containers": stale}, progress))
             progress.done("the workloads that were ready are ready again")
 
     description = "wait until the workloads that are ready now are ready again"
@@ -134,7 +139,15 @@ async def _await_ready(home: Home, before: Baseline, progress: Progress) -> None
 
 async def _pods(home: Home) -> list[Object]:
     async with admin_client(home) as client, asyncio.timeout(_LIST_TIMEOUT):
-        return list((await client.resource("v1", "pods").list())["items"])
+        pods = client.resource("v1", "pods")
+        try:
+            return list((await pods.list())["items"])
+        except ApiError as error:
+            nodes = provider_of(home).spec.node_names
+            if error.code != HTTPStatus.FORBIDDEN or len(nodes) != 1:
+                raise
+        # A worker may list only its own.
+        return list((await pods.list(field_selector=f"spec.nodeName={nodes[0]}"))["items"])
 
 
 def admin_client(home: Home) -> Client:

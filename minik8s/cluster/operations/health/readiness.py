@@ -14,7 +14,7 @@ from minik8s.cluster.host import remedies
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.health import _crashes
 from minik8s.cluster.operations.health._storewatch import StoreWatch
-from minik8s.cluster.operations.health.startwatch import StartWatch, _race
+from minik8s.cluster.operations.health.startwatch import StartWatch, race
 from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
@@ -66,7 +66,7 @@ async def _await_usable(
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-up", http2=True) as client:
         store = StoreWatch(spec, home, progress)
         try:
-            await _race(
+            await race(
                 _await_stages(spec, home, plan_, began, alive, client, deadline, progress, store.damaged),
                 store.fail_on_corrupt_object(deadline),
                 _fail_on_crash_loop(home, plan_, store),

@@ -11,6 +11,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import _crashes, lockouts
 from minik8s.cluster.operations.health.lockouts import Lockout, last_lines
 from minik8s.cluster.progress import Progress
@@ -29,7 +30,7 @@ class Stuck(ClusterError):
     """A start cannot succeed. The message has the cause and the remedy."""
 
 
-async def _race(*work: Coroutine[Any, Any, None]) -> None:
+async def race(*work: Coroutine[Any, Any, None]) -> None:
     """Run coroutines until the first ends, cancel the others, and raise its exception if it has one."""
     tasks = [asyncio.create_task(coroutine) for coroutine in work]
     try:
@@ -57,7 +58,7 @@ class StartWatch:
 
     async def during(self, wait: Coroutine[Any, Any, None]) -> None:
         """Await ``wait``, and look at the cluster meanwhile. Raises Stuck."""
-        await _race(wait, self._keep_looking())
+        await race(wait, self._keep_looking())
 
     async def _keep_looking(self) -> None:
         while True:
@@ -176,6 +177,11 @@ class StartWatch:
         except (ClusterError, OSError) as failure:
             causes = [f"the cause could not be looked for: {failure}"]
         return ClusterError("\n".join([str(error), *causes])) if causes else error
+
+
+def is_repairable(provider: Provider) -> bool:
+    """Return whether a cluster that has failed to resume must run on: its store answers, or other machines need it."""
+    return bool(storepeers.load(provider.home).others) or store_answers(provider)
 
 
 def store_answers(provider: Provider) -> bool:

@@ -36,7 +36,7 @@ def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchang
         from minik8s.cluster.operations.nodes import settingssync  # a cluster on one machine does not need this import
 
         settingssync.await_external_etcd(spec, progress, timeout or math.inf)
-    elif is_unchanged and (spec.host_is_node or spec.admits_machines):
+    elif is_unchanged and spec.admits_machines:
         _await_machines(home, spec, progress, timeout)
 
 
@@ -56,8 +56,7 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
     """If other machines are missing, start this one's processes, which the others may need, and wait."""
     import asyncio
 
-    from minik8s.cluster.operations import _machines, faults
-    from minik8s.cluster.operations.nodes import joining
+    from minik8s.cluster.operations import _machines
 
     def awaited() -> str:
         with failure.exclusively(home, progress.note):
@@ -69,12 +68,8 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
         return
     with failure.exclusively(home, progress.note):
         spec = Spec.load(home)
-        if spec.host_is_node:
-            faults.end_all(home, progress)
-            joining.launch(home, spec, progress)
-        else:
-            relocation.claim(home, spec, progress)
-            up.start(up.UpOptions(home.name), home, spec, progress, network.netns_error())
+        relocation.claim(home, spec, progress)
+        up.start(up.UpOptions(home.name), home, spec, progress, network.netns_error())
         ports.release()
     try:
         _wait(awaited, progress, timeout)

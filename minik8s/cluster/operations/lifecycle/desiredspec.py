@@ -1,15 +1,19 @@
 """Computes the spec that ``mk8s up`` aims for, from its options and the stored spec."""
 
+import copy
 from pathlib import Path
+from typing import cast
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import ipv6
 from minik8s.cluster.operations.nodes import membership
-from minik8s.cluster.planning import hollow
+from minik8s.cluster.planning import hollow, machine
 from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.upstream import checks, selection
-from minik8s.cluster.state.spec import RUNTIMES, Spec
+from minik8s.cluster.state.spec import RUNTIMES, Settings, Spec
+from minik8s.cluster.state.variants import Joined, Worker
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -20,6 +24,8 @@ def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error
     ``netns_error`` says why nodes cannot have network namespaces; it is empty if they can. Raise ClusterError for a
     change that an existing cluster does not allow.
     """
+    if stored and isinstance(stored.role, Joined):
+        return _joined_spec(options, stored)
     _merge_hollow_settings(options, stored)
     _check_system(options, stored)
     _resolve_layout(name, options, stored)
@@ -31,6 +37,24 @@ def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error
         _check_changes(name, options, stored, netns_error)
         spec = _grown_spec(options, stored)
     _merge_upstream(spec, options.upstream)
+    return spec
+
+
+def _joined_spec(options: UpOptions, stored: Spec) -> Spec:
+    """Return the spec of a machine that joined. It takes only the settings of the whole cluster."""
+    name = stored.name
+    if options.nodes is not None or options.apiservers is not None or options.upstream:
+        raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {name} resumes it")
+    if options.settings and isinstance(stored.role, Worker):
+        raise ClusterError("this machine is a worker: change the cluster's settings on a control plane")
+    if options.has_external_etcd and not stored.has_external_etcd:
+        raise ClusterError(f"cluster {name} was made with its own store, and cannot move to an external etcd")
+    requested = {key: value for key, value in options.settings.items() if key in machine.CLUSTER_SETTINGS}
+    if (given := options.settings.get("flags")) is not None:
+        own = {group: flags for group, flags in stored.settings.get("flags", {}).items() if group not in MODULES}
+        requested["flags"] = own | {group: flags for group, flags in given.items() if group in MODULES}
+    spec = copy.deepcopy(stored)
+    spec.settings.update(cast("Settings", requested))
     return spec
 
 
@@ -68,12 +92,12 @@ def _resolve_layout(name: str, options: UpOptions, stored: Spec | None) -> None:
     """Store the layout in the settings. Its store runs in a pod, so the cluster has no member of its own."""
     if options.layout not in (None, "kubeadm"):
         raise ClusterError(f"--layout {options.layout}: use kubeadm, or leave it out")
-    if stored and options.layout and not stored.has_kubeadm_layout:
+    layout = stored.settings.get("layout") if stored else options.layout
+    if options.layout not in (None, layout):
         raise ClusterError(
             f"cluster {name} was made without --layout; choose another --name, or take it down with its data: "
             f"mk8s down --name {name} --purge"
         )
-    layout = stored.settings.get("layout") if stored else options.layout
     if not layout:
         return
     if options.etcd not in (None, 1):
@@ -123,8 +147,6 @@ def _new_spec(name: str, options: UpOptions, netns_error: str) -> Spec:
 
 def _check_changes(name: str, options: UpOptions, stored: Spec, netns_error: str) -> None:
     """Raise ClusterError if the options, or this host, would change what is fixed when a cluster is created."""
-    if stored.host_is_node:
-        raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {name} resumes it")
     purge = f"take it down with its data: mk8s down --name {name} --purge"
     has_default_engine = stored.runtime == "docker" and not stored.endpoint
     endpoint = RUNTIMES["docker"] if has_default_engine and options.endpoint else stored.endpoint

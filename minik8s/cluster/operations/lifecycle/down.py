@@ -12,8 +12,11 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations import faults
+from minik8s.cluster.operations._phases import runner
+from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations.lifecycle import orphans
 from minik8s.cluster.operations.recovery.datadirs import put_aside
+from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry, teardown
 from minik8s.cluster.providers.teardown import start_removing_pods, wait_for_pod_removal
@@ -21,7 +24,7 @@ from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import system
+from minik8s.componentbase.host import statefile, system
 from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -80,6 +83,22 @@ def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: floa
     return with_pod_owners(home, lambda: _take_down(home, progress, grace_period, purge=purge), is_rootless=is_rootless)
 
 
+def abort_start(home: Home, progress: Progress, *, discard: bool, purge: bool) -> None:
+    """Stop a cluster whose start has failed. ``discard`` deletes its ``cluster.json``, and ``purge`` its directory."""
+    if registry.clone_of(home):  # a new cluster of that name has created nothing, and the clone's is another
+        return
+    try:
+        with runner.uninterrupted(also_children=True), failure.explained(home):
+            control.kill_unused_supervisor(home)
+            if purge or not discard:
+                take_down(home, Progress(quiet=True), purge=purge)
+            else:
+                registry.provider_of_remains(home).shut_down(Progress(quiet=True), None, purge=True)
+                statefile.remove(home.spec_file)
+    except ClusterError as error:  # the start's own error matters more
+        progress.note(f"cleaning up failed too: {error}; try: mk8s down --name {home.name}")
+
+
 def _is_unclaimed_copy(home: Home) -> bool:
     if not origin.former(home.path):
         return False
@@ -124,6 +143,7 @@ def _take_down(home: Home, progress: Progress, grace_period: float | None, *, pu
     may_be_a_copy = not origin.is_known(home.path)
     faults.resume_all(home)  # the others need a working API server and store to stop in order
     was_running = registry.provider_of_remains(home).shut_down(progress, grace_period, purge=purge)
+    Journal(home, "upgrade", "").finish()  # the next start has one version
     if purge and home.path.exists():
         if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
             kubeconfig.forget(home)

@@ -8,9 +8,10 @@ import re
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.operations.lifecycle import _placement
 from minik8s.cluster.operations.lifecycle.down import down
 from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
-from minik8s.cluster.operations.lifecycle.up import UpOptions, _uses_compose, up
+from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.planning.config import loader, nodes, settings
 from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Node
 from minik8s.cluster.progress import Progress
@@ -59,7 +60,7 @@ class KindCluster(ClusterConfigFile):
             options = UpOptions(home.name, provider=provider or None)
             options.settings["kind"] = {"name": self.name, "directory": home.name}
             try:
-                if _uses_compose(options, None, progress):
+                if _placement.chooses_compose(options, None, progress):
                     self._up_with_compose(options, progress)
                 else:
                     self._up_with_supervisor(options, registry, progress)

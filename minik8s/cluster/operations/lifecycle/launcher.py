@@ -69,7 +69,8 @@ class ClusterConfigFile:
         self._fill_settings(options)
         home = Home(options.name, options.parent)
         stored = Spec.load(home) if home.exists() else None
-        if stored and stored.host_is_node:  # only the settings of the whole cluster apply
+        if stored and stored.host_is_node:
+            progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
             return up(options, progress)
         options.settings |= podnetwork.settings(self._config, stored, progress.note)
         if options.service_cidr is None:
@@ -85,6 +86,8 @@ class ClusterConfigFile:
         chosen_ports = _choose_free_ports(options)
 
         result = up(options, progress)
+        if options.dry_run:
+            return result
         for note in (*chosen_ports, *settings.unread_mounts(self._config, result.spec.runtime)):
             progress.note(note)
         asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))

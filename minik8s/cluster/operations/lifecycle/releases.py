@@ -53,7 +53,7 @@ def download(version: str, binaries: Iterable[str], progress: Progress) -> Path:
     return folder
 
 
-def _select_control_plane(options: UpOptions, progress: Progress) -> None:
+def select_control_plane(options: UpOptions, progress: Progress) -> None:
     """Add the binaries of ``options.kubernetes_version`` to ``options.upstream``, whose own entries win."""
     version = options.kubernetes_version
     if not isinstance(version, str):
@@ -63,6 +63,9 @@ def _select_control_plane(options: UpOptions, progress: Progress) -> None:
     minor = re.match(r"v?1\.(\d+)", version, re.ASCII)
     if minor and int(minor[1]) < _OLDEST_MINOR:
         raise ClusterError(f"Kubernetes {version} is too old for minik8s's nodes: name 1.{_OLDEST_MINOR} or later")
+    if options.dry_run:
+        progress.note(f"download: would get the control plane of Kubernetes {version}; the checks are without it")
+        return
     binaries = {component: selection.BINARIES[component] for component in selection.CONTROL_PLANE}
     folder = download(version, binaries.values(), progress)
     options.upstream = {component: str(folder / name) for component, name in binaries.items()} | options.upstream

@@ -2,75 +2,95 @@
 
 The supervisor is replaced first, as if it had crashed, so the other version need not cooperate. The other processes
 follow in start order, each once the previous one is healthy. Containers outlive their kubelet, and connections queue
-at the API server's port. If interrupted, the cluster keeps running with mixed versions.
+at the API server's port. If interrupted, the cluster keeps running with mixed versions. There is no undo, since
+the other version's code may be gone.
 """
 
 import copy
 import signal
 from collections.abc import Iterator
-from contextlib import contextmanager
+from functools import partial
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network, ports, rootless
-from minik8s.cluster.operations._phases import reconfiguration
+from minik8s.cluster.host.networking import ports
+from minik8s.cluster.operations._phases import reconfiguration, runner, verify
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations.lifecycle import _placement
 from minik8s.cluster.operations.lifecycle.up import UpOptions, start
 from minik8s.cluster.operations.nodes import settingssync
-from minik8s.cluster.planning import machine
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import Provider
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose, JoinedControlPlane, Kubeadm, Origin
 
 
-def upgrade(home: Home, progress: Progress, timeout: float) -> None:
-    """Replace every process of a running cluster with this version's. ``timeout`` is the longest wait for each, in
-    seconds.
+def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = False, verifies: bool = True) -> None:
+    """Replace every process of a running cluster with this version's. Each has ``timeout`` seconds to become healthy.
+
+    If it ``verifies``, the workloads that were ready must be ready afterwards.
     """
     with failure.exclusively(home, progress.note):
         provider = provider_of(home)
-        if not provider.is_running():
-            raise ClusterError(f"cluster {home.name} is not running: {provider.start_command} starts this version")
-        if full_disk := disk.problem(home):  # new processes could not start
-            raise ClusterError(f"nothing was upgraded: {full_disk}")
-        spec = provider.spec
-        reconfiguration.check(copy.deepcopy(spec), spec, home, progress, is_requested=False)
-        if spec.rootless:
-            rootless.inside(home, lambda: _upgrade(home, spec, progress, timeout))
-        else:
-            _upgrade(home, spec, progress, timeout)
-        if boot.BOOTED.is_dir() and boot.unit(home).exists():  # the unit still runs the old version's command
-            progress.done(boot.enable(home))
-        if spec.admits_machines and machine.is_control_plane(spec):  # an earlier release shared too many files
-            settingssync.publish(Spec.load(home), home, progress)
+        journal = Journal(home, "upgrade", f"mk8s upgrade --name {home.name}")
+        replace_components = partial(provider.in_network, lambda: provider_of(home).upgrade(progress, timeout))
+        phases = [
+            _preparation(provider, journal, progress, timeout),
+            Phase("components", "replace the components, one at a time", replace_components),
+            *_follow_ups(provider.spec, home, progress),
+            *(_verification(provider.spec, journal, progress) if verifies else ()),
+        ]
+        runner.run(phases, journal, progress, dry_run=dry_run, checks=[partial(_check, provider)])
 
 
-def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
-    if home.processes_recorded():
-        with _uninterrupted():
+def _check(provider: Provider) -> None:
+    if not provider.is_running():
+        raise ClusterError(f"cluster {provider.home.name} is not running: {provider.start_command} starts this version")
+    if full_disk := disk.problem(provider.home):  # new processes could not start
+        raise ClusterError(f"nothing was upgraded: {full_disk}")
+
+
+def _preparation(provider: Provider, journal: Journal, progress: Progress, timeout: float) -> Phase:
+    """Return the phase after which a restarted component runs this version."""
+    home = provider.home
+    spec = provider.spec
+    if isinstance(spec.layout, Compose):
+        from minik8s.cluster.operations._phases import composeflags  # slow to import
+
+        return composeflags.for_upgrade(provider, journal, progress)
+
+    def replace_supervisor(netns_error: str) -> None:
+        with runner.uninterrupted() as signals:  # so that the cluster is never left without one
             kill_supervisor(home)
-            _take_over(home, spec, progress, timeout)
-    provider_of(home).upgrade(progress, timeout)
+            start(UpOptions(home.name, timeout=timeout, adopt_running=True), home, spec, quiet, netns_error)
+            ports.release()
+        if signals:
+            raise KeyboardInterrupt
+        progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")
+
+    quiet = Progress(quiet=True)  # `up` would report a supervisor that is gone
+    edits = reconfiguration.Change(copy.deepcopy(spec), spec, journal, progress, is_requested=False)
+    run = partial(_placement.with_network_rights, home, spec, None, replace_supervisor)
+    return Phase("supervisor", "replace the supervisor", run, check=edits.check)
 
 
-@contextmanager
-def _uninterrupted() -> Iterator[None]:
-    """Defer SIGINT and SIGTERM until the block ends, so that the cluster is never left without a supervisor."""
-    received: list[int] = []
+def _follow_ups(spec: Spec, home: Home, progress: Progress) -> Iterator[Phase]:
+    if boot.BOOTED.is_dir() and boot.unit(home).exists():
+        yield Phase("boot-unit", "make the boot unit run this version", lambda: progress.done(boot.enable(home)))
+    if isinstance(spec.role, Origin | JoinedControlPlane):  # an earlier release shared too many files
+        description = "give the other machines the settings in this version's form"
+        yield Phase("publish", description, lambda: settingssync.publish(Spec.load(home), home, progress))
 
-    def defer(number: int, _frame: object) -> None:
-        received.append(number)
 
-    previous_handlers = {number: signal.signal(number, defer) for number in (signal.SIGINT, signal.SIGTERM)}
-    try:
-        yield
-    finally:
-        for number, handler in previous_handlers.items():
-            signal.signal(number, handler)
-    if received:
-        raise KeyboardInterrupt
+def _verification(spec: Spec, journal: Journal, progress: Progress) -> Iterator[Phase]:
+    yield verify.workloads(journal, progress, restarts_pods=False)
+    if isinstance(spec.layout, Kubeadm) or spec.has_addon_pods:  # the pods of DNS have restarted
+        yield verify.traffic(journal, progress)
 
 
 def kill_supervisor(home: Home) -> None:
@@ -86,18 +106,3 @@ def kill_supervisor(home: Home) -> None:
     for record in records.values():
         record.kill()
     pidfile.await_killed(records)
-
-
-def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
-    if spec.host_is_node:
-        from minik8s.cluster.operations.nodes import joining
-
-        joining.start(home, spec, progress, timeout, adopt_running=True)
-        return
-    netns_error = "" if spec.rootless else network.netns_error()
-    try:
-        # Quietly: `up` would report a supervisor that is gone.
-        start(UpOptions(home.name, adopt_running=True), home, spec, Progress(quiet=True), netns_error)
-    finally:
-        ports.release()
-    progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")

@@ -11,12 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.providers.compose._containers import ONE_OFF, PROJECT, SERVICE, inspect_services
+from minik8s.cluster.providers.compose._containers import ONE_OFF, PROJECT, SERVICE, STAND_IN_SUFFIX, inspect_services
 from minik8s.cluster.state import selection
-from minik8s.componentbase.host import programs
+from minik8s.componentbase.host import programs, statefile
 
 #: Compose reads this file by itself, unless it is given others.
 OVERRIDE = "docker-compose.override.yml"
+_SCRATCH = ".mk8s-override.yml"
 SOCKET = "/var/run/docker.sock"
 _ENGINE_TIMEOUT = 300
 _ERROR_LINES = 15
@@ -169,26 +170,39 @@ class Project:
             **{name: match[1] for name, match in matches.items() if match},
         }
 
-    def compose(self, *arguments: str) -> None:
-        """Run ``docker compose`` on the project. Its output is shown only in an error."""
+    def commands(self) -> dict[str, list[str]]:
+        """Return the command of each service's container, unless ``mk8s dev`` has replaced it."""
+        containers = self.containers().items()
+        return {name: each["Config"]["Cmd"] for name, each in containers if not each["Name"].endswith(STAND_IN_SUFFIX)}
+
+    def compose(self, *arguments: str, override: str = "", quiet: bool = False) -> bytes:
+        """Run ``docker compose`` on the project, as :meth:`run` does. ``override`` is the text of one more file."""
         self.require_compose()
         variables = dict(self.variables)
-        if "COMPOSE_FILE" in variables:
-            files = [file for file in variables["COMPOSE_FILE"].split(":") if os.path.basename(file) != OVERRIDE]
-            variables["COMPOSE_FILE"] = ":".join([*files, OVERRIDE] if (self.directory / OVERRIDE).exists() else files)
-        self.run([*compose_command(), *arguments], variables)
+        with contextlib.ExitStack() as cleanup:
+            if "COMPOSE_FILE" in variables:
+                listed = variables["COMPOSE_FILE"].split(":")
+                files = [file for file in listed if os.path.basename(file) not in (OVERRIDE, _SCRATCH)]
+                files += [OVERRIDE] if (self.directory / OVERRIDE).exists() else []
+                variables["COMPOSE_FILE"] = ":".join([*files, _SCRATCH] if override else files)
+            if override:
+                statefile.write(self.directory / _SCRATCH, override.encode(), durable=False)
+                cleanup.callback((self.directory / _SCRATCH).unlink)
+            return self.run([*compose_command(), *arguments], variables, quiet=quiet)
 
-    def run(self, command: list[str], variables: dict[str, str]) -> None:
-        """Run one of Docker's commands against the project's engine."""
+    def run(self, command: list[str], variables: dict[str, str], *, quiet: bool = False) -> bytes:
+        """Run one of Docker's commands against the project's engine. Return its output: if ``quiet``, only stdout."""
         environment = os.environ | variables | {"DOCKER_HOST": self.endpoint}
         environment.pop("DOCKER_CONTEXT", None)
-        streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        stderr = subprocess.PIPE if quiet else subprocess.STDOUT
+        streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": stderr}
         with subprocess.Popen(command, cwd=self.directory, env=environment, **streams) as process:
             try:
-                output = process.communicate()[0]
+                output, errors = process.communicate()
             except BaseException:
                 process.terminate()  # unlike SIGKILL, this reaches the plugin that the docker command has started
                 raise
         if process.returncode:
-            lines = output.decode(errors="replace").splitlines()[-_ERROR_LINES:]
+            lines = (errors or output).decode(errors="replace").splitlines()[-_ERROR_LINES:]
             raise ClusterError("\n".join([f"{' '.join(command)} failed in {self.directory}:", *lines]))
+        return bytes(output)

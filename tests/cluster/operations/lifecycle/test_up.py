@@ -102,6 +102,15 @@ def test_flags_override_the_configuration_also_when_zero(flags, expected, tmp_pa
     assert capsys.readouterr().err.startswith(f"error: {expected}")
 
 
+def test_the_dry_run_of_a_new_cluster_creates_nothing(tmp_path, monkeypatch, capsys) -> None:
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
+    assert lifecycle.up(["--dry-run", "--nodes=0"]) == 0
+    assert lifecycle.up(["--dry-run", "--nodes=0", "--api-port=70000"]) == 1
+    assert "use 1 to 65535" in capsys.readouterr().err
+    assert not list(tmp_path.iterdir())
+
+
 def test_a_new_cluster_may_not_hide_the_clones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("docker-compose.yml", "small.yml", "kubeconfig"):
         (tmp_path / name).write_text("mk8s-compose")

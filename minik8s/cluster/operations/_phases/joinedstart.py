@@ -1,0 +1,27 @@
+"""The start of a machine that has joined a cluster."""
+
+from minik8s.cluster.deadline import STALL_TIMEOUT
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.start import Start
+from minik8s.cluster.operations.nodes import joining
+
+
+class JoinedStart(Start):
+    def preflight(self) -> None:
+        """``join`` has checked this machine."""
+
+    def _launch(self) -> None:
+        startup = self.startup
+        if startup.spec != startup.stored:
+            startup.spec.save(startup.home)
+        joining.launch(startup.home, startup.spec, startup.progress, adopt_running=startup.options.adopt_running)
+        startup.launched = True
+
+    def _wait(self) -> None:
+        startup = self.startup
+        joining.await_launched(startup.home, startup.spec, startup.progress, startup.options.timeout or STALL_TIMEOUT)
+        Journal(startup.home, "join", "").finish()  # an interrupted join lacked only this start
+
+    def _recover(self, error: BaseException) -> str:
+        """Its processes keep trying, since the fault may be another machine's."""
+        return ""

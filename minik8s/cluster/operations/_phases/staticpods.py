@@ -1,0 +1,67 @@
+"""The phase that brings new flags to the pods of the kubeadm layout. Upstream: kubeadm's ``upgradeComponent``."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+from pathlib import Path
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.deadline import Deadline
+from minik8s.cluster.operations._phases import verify
+from minik8s.cluster.operations._phases.runner import Phase, nothing
+from minik8s.cluster.operations._phases.start import Start
+from minik8s.cluster.providers.interface import Row
+from minik8s.componentbase import wait
+from minik8s.kubeclient import ApiError, TransportError
+
+_POLL_SECONDS = 0.5
+
+
+def rollout(start: Start, changes: dict[str, set[str]]) -> Phase:
+    """Return the phase that waits for the new pods: the old ones answer for a while after their manifests change.
+
+    ``changes`` has the flags that each component gains or loses.
+    """
+    provider = start.provider
+
+    def follows_manifest(row: Row) -> bool:
+        with contextlib.suppress(OSError):  # it has just exited
+            arguments = set(Path(f"/proc/{row.pid}/cmdline").read_text().split("\0"))
+            return changes[row.name].isdisjoint(arguments ^ set(provider.editable_flags(row.name)))
+        return False
+
+    def run() -> None:
+        in_pods = changes.keys() - {process.name for process in start.startup.plan.processes}
+        proxies = {name for name in in_pods if name.startswith("proxy-")}
+        old_pids = {row.pid for row in _await_healthy(start, in_pods - proxies, follows_manifest)}
+        if proxies:
+            asyncio.run(_replace_proxies(start))
+            _await_healthy(start, proxies, lambda row: row.pid not in old_pids)
+
+    return Phase("pods", "wait until the components' pods run with the new flags", run, undo=nothing)
+
+
+def _await_healthy(start: Start, names: set[str], is_new: Callable[[Row], bool]) -> list[Row]:
+    deadline = Deadline(start.startup.options.timeout)
+    for _ in wait.attempts(None, _POLL_SECONDS):
+        rows = asyncio.run(start.provider.health({}, []))
+        waiting = [row.name for row in rows if row.name in names and not (row.health == "ok" and is_new(row))]
+        if not waiting:
+            return rows
+        deadline.observe(len(waiting))
+        if deadline.expired:
+            break
+        start.startup.check_progress()
+    raise ClusterError(f"no new pod of {', '.join(waiting)} is healthy after {deadline}: see mk8s logs {waiting[0]}")
+
+
+async def _replace_proxies(start: Start) -> None:
+    """A proxy reads its ConfigMap only when it starts."""
+    try:
+        async with verify.admin_client(start.startup.home) as client:
+            await start.provider.install_addons(client, start.startup.progress)
+            pods = client.resource("v1", "pods")
+            for pod in (await pods.list("kube-system", label_selector="k8s-app=kube-proxy"))["items"]:
+                await pods.delete(pod["metadata"]["name"], "kube-system")
+    except (ApiError, TransportError) as error:
+        raise ClusterError(f"cannot replace the pods of kube-proxy: {error}") from None

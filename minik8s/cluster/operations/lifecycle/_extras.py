@@ -1,0 +1,102 @@
+"""Chooses the phases of ``up`` that only some clusters have, and imports the modules of no others."""
+
+from functools import partial
+
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.runner import Phase, nothing
+from minik8s.cluster.operations._phases.start import Extras, Start
+from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.providers.interface import Provider, Startup
+from minik8s.cluster.state.variants import Compose, Creator, Joined, Kubeadm, Origin, OwnStore, Standalone, Worker
+
+
+def repairs(start: Start) -> list[Phase]:
+    """Return the phase that mends what would keep an existing cluster from becoming usable."""
+    startup = start.startup
+    if start.was_running:
+        from minik8s.cluster.operations import faults
+
+        end = partial(faults.end_all, startup.home, startup.progress)
+        if startup.spec.rootless:  # in a fork: a new supervisor must inherit the machine's network from this process
+            from minik8s.cluster.host.networking import rootless
+
+            end = partial(rootless.in_host, end)
+        return [Phase("end-faults", "end any pause and partition", end, changes_cluster=False)]
+    has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.provider.is_beside_data
+    if has_data_here and not datadirs.are_in_place(startup.home, startup.spec):
+        from minik8s.cluster.operations.recovery import repair
+
+        prepare = partial(repair.prepare, startup.home, startup.spec, startup.progress)
+        return [Phase("store", "put the store's missing or restored data in place", prepare, changes_cluster=False)]
+    return []
+
+
+def settings(start: Start, journal: Journal) -> Extras:
+    """Return what validates, applies, verifies and undoes new settings."""
+    startup = start.startup
+    spec = startup.spec
+    if isinstance(spec.layout, Compose):
+        from minik8s.cluster.operations._phases import composeflags
+
+        is_ours_to_restart = start.was_running and startup.home.exists()  # the user starts a clone's services
+        return composeflags.for_up(start, journal) if is_ours_to_restart else Extras()
+    may_name_files = spec.settings.get("flags") or spec.store.flags
+    differs = startup.stored and startup.stored.settings != spec.settings
+    if not (may_name_files or differs or journal.facts):
+        return Extras()
+    from minik8s.cluster.operations._phases import reconfiguration
+
+    if startup.stored is None:
+        return Extras(checks=[partial(reconfiguration.record_versions, spec)])
+    is_requested = startup.options.sets_flags
+    if differs:
+        journal.command += " --config FILE" if is_requested else " with the same flags"
+    change = reconfiguration.Change(spec, startup.stored, journal, startup.progress, is_requested=is_requested)
+    rollout = []
+    if isinstance(spec.layout, Kubeadm):
+        from minik8s.cluster.operations._phases import staticpods
+
+        if flags := {process.name: flags for process, flags in change.affected()}:
+            rollout.append(staticpods.rollout(start, flags))
+    return Extras([change.check], change.phases(partial(start.repeat, rollout)), rollout, change.verification())
+
+
+def sharing(start: Start, journal: Journal) -> Extras:
+    """Return what keeps the settings the same on all machines that may use the cluster's store."""
+    startup = start.startup
+    spec = startup.spec
+    home = startup.home
+    progress = startup.progress
+    match spec.role, spec.store:
+        case (Standalone(), OwnStore()) | (Worker(), _):
+            return Extras()
+        case Joined(), _ if not (startup.options.settings or spec.settings.get("flags")):
+            return Extras()
+    from minik8s.cluster.operations.nodes import settingssync
+
+    def publish() -> None:
+        journal.facts.clear()  # once others may have the new settings, no repetition must go back to the old
+        journal.begin("publish")
+        settingssync.publish(spec, home, progress, confirm=startup.options.sets_flags)
+
+    adopt = partial(settingssync.catch_up, spec, home)
+    catch_up = Phase("catch-up", "adopt the settings that changed on other machines", adopt, undo=nothing)
+    return Extras(
+        checks=[partial(settingssync.prepare, spec, home, progress, startup.options.timeout)],
+        after_launch=[catch_up] if isinstance(spec.role, Creator) else [],  # one that joined must first be a voter
+        once_usable=[Phase("publish", "give the other machines the settings that changed here", publish)],
+    )
+
+
+def start_of(provider: Provider, startup: Startup) -> Start:
+    """Return the start that suits this machine's role."""
+    match startup.stored and startup.stored.role:
+        case Joined():
+            from minik8s.cluster.operations._phases.joinedstart import JoinedStart
+
+            return JoinedStart(provider, startup)
+        case Origin():
+            from minik8s.cluster.operations.nodes import rejoin
+
+            return Start(provider, startup, partial(rejoin.returning, startup.home, startup.spec, startup.progress))
+    return Start(provider, startup)

@@ -1,0 +1,32 @@
+"""What a failed ``up`` removes, against a mock provider. ``e2e/test_failed_up`` has real clusters."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.operations._phases.start import Start
+from minik8s.cluster.operations.health import startwatch
+from minik8s.cluster.operations.lifecycle import down
+
+
+@pytest.mark.parametrize(
+    ("before", "launched", "error", "stops"),
+    [
+        ("nothing", False, ClusterError, [{"discard": True, "purge": True}]),
+        ("nothing", True, KeyboardInterrupt, [{"discard": True, "purge": True}]),
+        ("nothing", True, ClusterError, [{"discard": False, "purge": False}]),
+        ("directory", False, ClusterError, [{"discard": True, "purge": False}]),
+        ("damaged", True, ClusterError, [{"discard": False, "purge": False}]),
+        ("stopped", False, ClusterError, [{"discard": False, "purge": False}]),
+        ("stopped", True, KeyboardInterrupt, [{"discard": False, "purge": False}]),
+        ("stopped", True, ValueError, []),
+    ],
+)
+def test_it_keeps_what_was_there_and_logs_that_explain_the_failure(monkeypatch, before, launched, error, stops):
+    startup = Mock(launched=launched, stored=Mock() if before in ("stopped", "damaged") else None)
+    startup.home.path.exists.return_value = before != "nothing"
+    monkeypatch.setattr(down, "abort_start", Mock())
+    monkeypatch.setattr(startwatch, "is_repairable", lambda provider: before == "stopped")
+    Start(Mock(is_running=bool, repair_advice=str), startup).launch.recover(error("failed"))
+    assert [call.kwargs for call in down.abort_start.mock_calls] == stops
