@@ -27,7 +27,9 @@ OPERATIONS = {
     "rotate-ca": "stop,revoke,keys,derive,start,tokens,machines,verify-workloads,verify-traffic",
     "snapshot restore saved": "write",
     "backup restore {folder}/saved.tgz --replace": "unpack,derive,stop,set-aside,move-in,clean-up",
-    "up --config {folder}/cluster.yaml": "restart",
+    "up --config {folder}/cluster.yaml": "settings,end-faults,launch,wait,verify-workloads",
+    "up": "launch,wait",  # of the stopped cluster
+    "upgrade": "supervisor,components,verify-workloads",
 }
 CASES = [
     pytest.param(command, phase, fault, id=f"{command.split()[0]}-{phase}-{fault}")
@@ -131,6 +133,8 @@ def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(guard
     arguments = [*(word.format(folder=folder) for word in command.split()), "--name", guarded.name]
     faulty = [sys.executable, "-m", "tests.e2e.faultyphase", fault, phase, OPERATIONS[command], *arguments]
 
+    if command == "up":
+        guarded.down()
     done = subprocess.run(faulty, cwd=ROOT, env=guarded.environment, capture_output=True, text=True, check=False)
 
     assert INJECTED in done.stdout, done.stdout + done.stderr
@@ -141,6 +145,8 @@ def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(guard
         assert must_repeat == ("repeat the command" in done.stderr)
     if must_repeat:
         guarded.mk8s(*arguments, timeout=600)
+    elif command == "up" and "the started processes were stopped" in done.stderr:  # as it was before
+        guarded.up()
     elif command.startswith("up"):
         assert guarded.spec.settings.get("flags", {}) == flags
     is_restored = command.startswith("backup") and fault == "kill" and phase not in ("unpack", "derive")

@@ -90,7 +90,7 @@ class Change:
             self._journal.facts[_PREVIOUS] = previous
             undo = partial(self._go_back, previous, restart)
         stop_readers = partial(_stop_readers, self.edited, self._home, self._progress)
-        return [Phase("settings", f"change {', '.join(names)}", stop_readers, undo=undo)]
+        return [Phase("settings", f"apply {', '.join(names)}", stop_readers, undo=undo)]
 
     def verification(self) -> list[Phase]:
         """Return the phase that waits for the workloads. With another kubelet, they wait for the user's images."""

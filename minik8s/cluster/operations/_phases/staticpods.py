@@ -10,6 +10,7 @@ from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.operations._phases import verify
 from minik8s.cluster.operations._phases.runner import Phase, nothing
 from minik8s.cluster.operations._phases.start import Start
+from minik8s.cluster.operations.health.readiness import MAX_RESTARTS, crash_loop
 from minik8s.cluster.providers.interface import Row
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, TransportError
@@ -27,13 +28,14 @@ def rollout(start: Start, changes: dict[str, set[str]]) -> Phase:
     def follows_manifest(row: Row) -> bool:
         with contextlib.suppress(OSError):  # it has just exited
             arguments = set(Path(f"/proc/{row.pid}/cmdline").read_text().split("\0"))
-            return changes[row.name].isdisjoint(arguments ^ set(provider.editable_flags(row.name)))
+            return changes.get(row.name, set()).isdisjoint(arguments ^ set(provider.editable_flags(row.name)))
         return False
 
     def run() -> None:
         in_pods = changes.keys() - {process.name for process in start.startup.plan.processes}
         proxies = {name for name in in_pods if name.startswith("proxy-")}
-        old_pids = {row.pid for row in _await_healthy(start, in_pods - proxies, follows_manifest)}
+        static = (in_pods - proxies) | {"apiserver-0"}
+        old_pids = {row.pid for row in _await_healthy(start, static, follows_manifest)}
         if proxies:
             asyncio.run(_replace_proxies(start))
             _await_healthy(start, proxies, lambda row: row.pid not in old_pids)
@@ -43,11 +45,16 @@ def rollout(start: Start, changes: dict[str, set[str]]) -> Phase:
 
 def _await_healthy(start: Start, names: set[str], is_new: Callable[[Row], bool]) -> list[Row]:
     deadline = Deadline(start.startup.options.timeout)
+    supervised = {process.name for process in start.startup.plan.processes}
+    restarts: dict[str, int] = {}
     for _ in wait.attempts(None, _POLL_SECONDS):
         rows = asyncio.run(start.provider.health({}, []))
         waiting = [row.name for row in rows if row.name in names and not (row.health == "ok" and is_new(row))]
         if not waiting:
             return rows
+        for row in rows:  # no pod changes without its kubelet
+            if row.name in supervised and row.restarts >= restarts.setdefault(row.name, row.restarts) + MAX_RESTARTS:
+                raise crash_loop(start.startup.home, row.name, row.last_exit)
         deadline.observe(len(waiting))
         if deadline.expired:
             break

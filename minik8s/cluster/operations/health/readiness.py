@@ -30,7 +30,7 @@ from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
 
 #: A process that is restarted this often while ``up`` waits will not recover by itself.
-_MAX_RESTARTS = 3
+MAX_RESTARTS = 3
 #: Seconds for one health request while starting. A slow answer is still an answer, and a retry would only add load.
 _REQUEST_TIMEOUT = 60.0
 #: The share of one core that polling for the API server should take at most.
@@ -232,19 +232,23 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> Non
             restarts = record.restarts - before.setdefault(name, record.restarts)
             if restarts > 1 and await store.is_dispensable(name):
                 continue
-            if restarts >= _MAX_RESTARTS:
-                tail = failure.log_tail(home, name)
-                advice = _crashes.advice(provider_of(home), name, tail.splitlines()[-1])
-                raise ClusterError(
-                    f"{name} keeps crashing (it {record.last_exit}); its log, {home.log(name)}, ends with:\n"
-                    f"{tail}\n{advice}"
-                )
+            if restarts >= MAX_RESTARTS:
+                raise crash_loop(home, name, record.last_exit)
         if not control.guard_alive(home) and not control.supervisor_alive(home):
             raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")
         await asyncio.sleep(_poll_interval(began, 0.5))
         unrecorded = [process.name for process in plan_.processes if not (home.run / f"{process.name}.pid").exists()]
         if unrecorded and failure.disk_hint(home):
             raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
+
+
+def crash_loop(home: Home, name: str, last_exit: str) -> ClusterError:
+    """Return the error for one of the supervisor's processes that keeps exiting."""
+    tail = failure.log_tail(home, name)
+    advice = _crashes.advice(provider_of(home), name, tail.splitlines()[-1])
+    return ClusterError(
+        f"{name} keeps crashing (it {last_exit}); its log, {home.log(name)}, ends with:\n{tail}\n{advice}"
+    )
 
 
 async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadline) -> None:

@@ -1,7 +1,7 @@
 """``mk8s up``: creates, resumes, grows or reconfigures a cluster, and waits until it is usable.
 
 :func:`_run` lists the phases. :mod:`._placement` chooses where they run, and :mod:`._extras` those that only some
-clusters have. A ``Provider`` runs the cluster's processes; :mod:`providers._startup` has the steps of the default.
+clusters have. A ``Provider`` runs the cluster's processes.
 """
 
 from dataclasses import dataclass
@@ -73,17 +73,13 @@ def add_node(home: Home, progress: Progress) -> str:
     provider = registry.provider_of(home)
     provider.require_resizable()
     before = provider.spec.node_names
-    [new] = set(grow(home, len(before) + 1, progress).spec.node_names) - set(before)
-    return new
-
-
-def grow(home: Home, nodes: int, progress: Progress) -> Result:
-    """Give a running cluster so many nodes on this machine, and wait until they are Ready."""
-    options = UpOptions(home.name, nodes=nodes)
+    options = UpOptions(home.name, nodes=len(before) + 1)
     if home.exists():
-        return up(options, progress)
-    provider = registry.provider_of(home)  # a clone's cluster, whose name ``up`` would take for that of a new one
-    return _run(Startup(options, home, progress, provider.spec, provider.spec, ""), provider)
+        result = up(options, progress)
+    else:  # a clone's cluster, whose name ``up`` would take for that of a new one
+        result = _run(Startup(options, home, progress, provider.spec, provider.spec, ""), provider)
+    [new] = set(result.spec.node_names) - set(before)
+    return new
 
 
 def start(

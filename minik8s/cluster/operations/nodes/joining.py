@@ -9,7 +9,6 @@ import socket
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import cast
 from urllib.parse import urlsplit
 
 from cryptography import x509
@@ -17,24 +16,20 @@ from cryptography import x509
 from minik8s.apimachinery import names as naming
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
-from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, storepeers, wireguard
 from minik8s.cluster.machines.supervisor import MODULE
-from minik8s.cluster.operations._phases import reconfiguration
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
 from minik8s.cluster.operations.nodes import rejoin, settingssync
 from minik8s.cluster.operations.recovery import datadirs
 from minik8s.cluster.planning import apibalancer, joined, machine
-from minik8s.cluster.planning.options import UpOptions
-from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.processes import control
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure, inventory
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Settings, Spec
+from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Spec
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile, system
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -166,6 +161,11 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
     With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
     """
     launch(home, spec, progress, adopt_running=adopt_running)
+    await_launched(home, spec, progress, timeout, adopt_running=adopt_running)
+
+
+def await_launched(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_running: bool = False) -> None:
+    """Bring a control plane in line with the others, and wait until this host's node is Ready."""
     [node] = spec.node_names
     if joined.is_control_plane(spec) and not spec.is_promoted:
         _promote_member(home, spec, progress)
@@ -176,16 +176,6 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
         asyncio.run(_await_processes(home, spec, timeout))
     ports.release()
     progress.done(f"node {node} is Ready")
-
-
-def resume(home: Home, progress: Progress, timeout: float) -> None:
-    """Like :func:`start`, but a control plane also applies and publishes the files that were edited on it."""
-    spec = Spec.load(home)
-    if joined.is_control_plane(spec) and spec.settings.get("flags"):
-        _start_with_settings(home, spec, progress, timeout, is_requested=False)
-        settingssync.publish(spec, home, progress)
-    else:
-        start(home, spec, progress, timeout)
 
 
 def launch(home: Home, spec: Spec, progress: Progress, *, adopt_running: bool = False) -> None:
@@ -211,35 +201,6 @@ def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
     control.await_supervisor(home, child)
     joinedhost.write_credentials(spec, home)
     control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
-
-
-def reconfigure(home: Home, spec: Spec, options: UpOptions, progress: Progress) -> None:
-    """Run ``mk8s up`` with settings of the cluster on a joined control plane. The caller holds the cluster's lock."""
-    if not joined.is_control_plane(spec):
-        raise ClusterError("this machine is a worker: change the cluster's settings on a control plane")
-    if options.has_external_etcd and not spec.has_external_etcd:
-        raise ClusterError(f"cluster {home.name} was made with its own store, and cannot move to an external etcd")
-    requested = {name: value for name, value in options.settings.items() if name in machine.CLUSTER_SETTINGS}
-    if options.sets_flags:
-        own = {name: flags for name, flags in spec.settings.get("flags", {}).items() if name not in MODULES}
-        requested["flags"] = own | {name: flags for name, flags in options.settings["flags"].items() if name in MODULES}
-        progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
-    spec.settings.update(cast("Settings", requested))
-    timeout = options.timeout or STALL_TIMEOUT
-    settingssync.prepare(spec, home, progress, timeout)
-    _start_with_settings(home, spec, progress, timeout, is_requested=True)
-    settingssync.publish(spec, home, progress, confirm="flags" in requested)
-
-
-def _start_with_settings(home: Home, spec: Spec, progress: Progress, timeout: float, *, is_requested: bool) -> None:
-    stored = Spec.load(home)
-
-    def save_and_start() -> None:
-        if spec != stored:
-            spec.save(home)
-        start(home, spec, progress, timeout)
-
-    reconfiguration.apply(spec, stored, home, progress, save_and_start, is_requested=is_requested)
 
 
 def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
