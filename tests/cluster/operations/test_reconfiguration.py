@@ -31,7 +31,7 @@ IDENTITY = {"identity": {}}
 async def test_an_object_needs_its_own_key_for_its_own_resource(tmp_path, providers, resource, is_readable):
     stored = write_keys(tmp_path / "keys", key("one"))[0].seal(VALUE, KEY.encode())
     configured = write_keys(tmp_path / "keys", *providers, resource=resource)
-    assert await _offline._is_readable(configured, KEY.removeprefix("/registry/"), KEY.encode(), stored) == is_readable
+    assert await _offline.is_readable(configured, KEY.removeprefix("/registry/"), KEY.encode(), stored) == is_readable
 
 
 def checked(spec, stored, home, *, is_requested=True):

@@ -42,7 +42,7 @@ def settings(start: Start, journal: Journal) -> Extras:
         return composeflags.for_up(start, journal) if is_ours_to_restart else Extras()
     may_name_files = spec.settings.get("flags") or spec.store.flags
     differs = startup.stored and startup.stored.settings != spec.settings
-    if not (may_name_files or differs or journal.facts):
+    if isinstance(spec.role, Worker) or not (may_name_files or differs or journal.facts):
         return Extras()
     from minik8s.cluster.operations._phases import reconfiguration
 
