@@ -14,6 +14,7 @@ The finder on the last line keeps the names of earlier releases working (:mod:`m
 
 import os
 import sys
+from importlib.machinery import SOURCE_SUFFIXES, FileFinder, ModuleSpec, SourceFileLoader
 
 from minik8s.compat import RenameFinder
 
@@ -22,9 +23,19 @@ TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy",
 #: What the command line and the fixtures say on Windows, where no other module can be imported.
 USE_WSL = "minik8s does not run on Windows itself: install WSL 2 (wsl --install), and use minik8s inside it"
 
+
+class _CheckoutFinder(FileFinder):
+    """Searches the top of a checkout, where ``tests``, ``setup.py`` and the like are no part of this package."""
+
+    def find_spec(self, fullname: str, target: object = None) -> ModuleSpec | None:
+        package, _, name = fullname.rpartition(".")
+        return None if package == __name__ and name not in TOP_LEVEL else super().find_spec(fullname)
+
+
 # Like pkgutil.extend_path(__path__, __name__).
 # Jedi looks for the re-exports of checkout.py only if it finds that text here.
 if not os.path.isdir(os.path.join(__path__[0], TOP_LEVEL[0])):
     __path__.append(os.path.dirname(__path__[0]))
+    sys.path_importer_cache[__path__[-1]] = _CheckoutFinder(__path__[-1], (SourceFileLoader, SOURCE_SUFFIXES))
 
 sys.meta_path.insert(0, RenameFinder())

@@ -1,5 +1,6 @@
 """What ``pip install minik8s`` does to somebody's project: it adds one name, and works beside folders that are called like ours."""
 
+import importlib.util
 import os
 import subprocess
 import sys
@@ -121,3 +122,9 @@ def test_the_wheel_has_what_compose_needs_to_build_its_image(wheel: Path, tmp_pa
     assert Path(root) == tmp_path
     assert {"Dockerfile", "setup.py", "dependencies.lock", "cli/__main__.py", "minik8s/_installer/lock.py"} <= {*names}
     assert not [name for name in names if name.startswith("minik8s/cli/")]
+
+
+def test_only_the_components_at_the_top_of_a_checkout_are_importable_below_minik8s():
+    importlib.invalidate_caches()
+    names = {path.stem for path in REPOSITORY.iterdir() if path.stem.isidentifier()} - {"__pycache__"}
+    assert {name for name in names if importlib.util.find_spec(f"minik8s.{name}")} == set(minik8s.TOP_LEVEL)
