@@ -70,10 +70,10 @@ class Propagation:
                 quorum = f"{times['voters'] // 2 + 1} of {times['voters']} members"
                 waited = times["wal"][1], times["apply"][0]
                 steps.append(("Wait for quorum", quorum, "minik8s.etcd_raft.raft.leader", *waited))
-        decisions = times.get("decisions", ())
+        marks = times.get("marks", ())  # the name, summary and source of further steps
         # A microsecond apart, so that they sort in their order and before the apply.
-        for at, (source, summary) in enumerate(decisions, times["apply"][0] - len(decisions)):
-            steps.append(("YOUR CODE", summary, source, at, at))
+        for at, mark in enumerate(marks, times["apply"][0] - len(marks)):
+            steps.append((*mark, at, at))
         for name, summary, source, start, end in steps:
             step = commit.child(name, summary, source)
             step.start = start

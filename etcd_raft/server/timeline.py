@@ -8,11 +8,9 @@ import asyncio
 import json
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from typing import Any
 
-from minik8s.etcd_raft.raft import leader
-from minik8s.etcd_raft.raft.core import Raft
 from minik8s.etcd_raft.raft.messages import Entry
 from minik8s.etcd_raft.server.node import Node
 
@@ -61,23 +59,6 @@ class _Timeline:
         self._proposals.pop(times.pop("id", 0), None)
 
 
-def _learners_decisions(term: int, index: int) -> list[tuple[str, str]]:
-    """Return the module and a summary of each decision behind a committed entry that a learner's function has made.
-
-    The leader made them, which may be another member. But all members of the course's cluster run the same code, and
-    no other function wins an election or commits an entry.
-    """
-    decisions: dict[Callable[..., object], str] = {
-        Raft._on_vote_response: f"had elected the leader of term {term}",
-        leader.maybe_commit: f"committed index {index}",
-    }
-    return [
-        (function.__module__, f"{function.__qualname__} {decision}")
-        for function, decision in decisions.items()
-        if hasattr(function, "is_learners")
-    ]
-
-
 async def timed(node: Node, call: Awaitable[bytes]) -> bytes:
     """Await a call that may propose an entry, and return its reply after a line of JSON with the entry's times."""
     timeline = node.observer if isinstance(node.observer, _Timeline) else _Timeline()
@@ -92,6 +73,4 @@ async def timed(node: Node, call: Awaitable[bytes]) -> bytes:
         if not timeline.calls:
             node.observer = None
     times.update(member=f"{node.id:x}", leader=f"{node.leader:x}", voters=len(node.raft.conf_state().voters))
-    if "index" in times:
-        times["decisions"] = _learners_decisions(times["term"], times["index"])
     return json.dumps(times).encode() + b"\n" + reply

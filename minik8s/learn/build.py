@@ -200,6 +200,8 @@ def start_cluster(course: Course, files: Mapping[str, bytes]) -> str:
         build = _build(course.exercise(name))
         logging = f"\n\nimport {_calls.__name__} as _calls\n_calls.log_first_calls(__name__, {build.functions})\n"
         (source / "minik8s" / build.file).write_bytes(code + logging.encode())
+    with (source / "minik8s/etcd_raft/server/timeline.py").open("a") as timeline:
+        timeline.write(f"\n\nimport {_calls.__name__} as _calls\ntimed = _calls.marking_commits(timed)\n")
     # The supervisor, and so every component, runs the package that starts it.
     paths = filter(None, [str(source), os.environ.get("PYTHONPATH")])
     environment = isolated(course.environment) | {"PYTHONPATH": os.pathsep.join(paths)}
