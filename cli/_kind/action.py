@@ -48,7 +48,7 @@ def run(_: Options) -> list[str]:
     if registry:  # KEP-1755
         create = [*commands.MK8S, "create", "configmap", "local-registry-hosting", "--namespace=kube-public"]
         data = f'--from-literal=localRegistryHosting.v1=host: "{registry}"\n'
-        _run(*create, data, f"--kubeconfig={commands._home(options).own_kubeconfig}")
+        _run(*create, data, f"--kubeconfig={commands.selected_home(options).own_kubeconfig}")
     return []
 
 

@@ -84,11 +84,11 @@ def get_nodes(options: Options) -> list[str]:
 
 
 def get_kubeconfig(options: Options) -> list[str]:
-    return [yamlwriter.dump(contexts.render(_name(options), _home(options), internal=options.internal))]
+    return [yamlwriter.dump(contexts.render(_name(options), selected_home(options), internal=options.internal))]
 
 
 def export_kubeconfig(options: Options) -> list[str]:
-    contexts.export(_name(options), _home(options), options.kubeconfig, internal=options.internal)
+    contexts.export(_name(options), selected_home(options), options.kubeconfig, internal=options.internal)
     return []
 
 
@@ -111,7 +111,7 @@ def load_archives(options: Options) -> list[str]:
 
 
 def export_logs(options: Options) -> list[str]:
-    provider = provider_of(_home(options))
+    provider = provider_of(selected_home(options))
     directory = options.words[0] if options.words else tempfile.mkdtemp()
     os.makedirs(directory, exist_ok=True)
     Path(directory, "kind-version.txt").write_text(f"{_long_version()}\n")
@@ -201,14 +201,14 @@ def _clusters() -> dict[str, Home]:
     return homes
 
 
-def _home(options: Options) -> Home:
+def selected_home(options: Options) -> Home:
     if home := _clusters().get(_name(options)):
         return home
     raise ClusterError(f'no nodes found for cluster "{_name(options)}"; see: kind get clusters')
 
 
 def _home_with_nodes(options: Options) -> Home:
-    home = _home(options)
+    home = selected_home(options)
     for node in filter(None, options.nodes):
         if node not in provider_of(home).spec.node_names:
             raise ClusterError(f'unknown node: "{node}"')

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError
 from minik8s.cli.cmd.exec import attach_or_log
-from minik8s.cli.cmd.run import _IMAGE
+from minik8s.cli.cmd.run import IMAGE_REFERENCE
 from minik8s.cli.resource import builder, manifests, watching, writer
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError, print_error
@@ -110,7 +110,7 @@ def _check_container(options: DebugOptions) -> None:
     if options.tty and not options.stdin:
         raise CliError("-i/--stdin is required for containers with -t/--tty=true")
     for image in [*filter(None, [options.image]), *key_values(options.set_image).values()]:
-        if not _IMAGE.fullmatch(image):
+        if not IMAGE_REFERENCE.fullmatch(image):
             raise CliError(f'invalid image name "{image}": invalid reference format')
 
 

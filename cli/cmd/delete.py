@@ -5,14 +5,14 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from minik8s.cli.cmd._deleting import delete_all
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_until_gone
 from minik8s.cli.util.errors import CliError, Failures, print_error
 from minik8s.cli.util.session import Session
-from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DeleteOptions, ReplaceOptions, RunOptions
+    from minik8s.cli.options.commands import DeleteOptions
 
 
 async def delete(session: Session, options: DeleteOptions) -> int:
@@ -39,7 +39,7 @@ async def delete(session: Session, options: DeleteOptions) -> int:
     if is_scoped and not all(item.resource.namespaced for item in items):
         print_error("Warning: deleting cluster-scoped resources, not scoped to the provided namespace")
 
-    terminating = await _delete_all(session, options, items, failures, ignore_not_found=options.ignore_not_found)
+    terminating = await delete_all(session, options, items, failures, ignore_not_found=options.ignore_not_found)
     if options.wait and options.grace_period != 0:
         await wait_until_gone(session, terminating, options.timeout)
     return failures.report()
@@ -57,32 +57,6 @@ def _complete(options: DeleteOptions) -> None:
         raise CliError("--interactive can not be used with --raw")
     if (selection.all or selection.has_selector) and "ignore-not-found" not in options.given:
         options.ignore_not_found = True
-
-
-async def _delete_all(
-    session: Session,
-    options: DeleteOptions | ReplaceOptions | RunOptions,
-    items: list[builder.Info],
-    failures: Failures,
-    *,
-    ignore_not_found: bool = True,
-    quiet: bool = False,
-) -> list[tuple[builder.Info, str]]:
-    """Delete and report the objects, and return them with the UIDs to wait for. Errors go to ``failures``."""
-    terminating = []
-    for item in items:
-        doing = f'deleting "{item.source}"' if item.source else ""
-        try:
-            terminating.append((item, await writer.delete(session, options, item)))
-        except CliError as error:
-            failures.add(CliError(f"error when {doing}: {error}") if doing else error)
-        except ApiError as error:
-            if not (error.not_found and ignore_not_found):
-                failures.add(error, doing)
-        else:
-            if not quiet:
-                _print_deleted(options, item)
-    return terminating
 
 
 def _confirmed(items: list[builder.Info]) -> bool:
@@ -107,13 +81,3 @@ def _grace_period(options: DeleteOptions) -> int:
     if options.force and options.grace_period > 0:
         raise CliError("--force and --grace-period greater than 0 cannot be specified together")
     return options.grace_period
-
-
-def _print_deleted(options: DeleteOptions | ReplaceOptions | RunOptions, item: builder.Info) -> None:
-    if options.output == "name":
-        print(item.label, flush=True)
-        return
-    forced = "force " if options.grace_period == 0 else ""
-    place = f" from {item.namespace} namespace" if item.namespace else ""
-    suffix = writer.SUFFIXES[writer.dry_run(options)]
-    print(f'{item.resource.full_name} "{item.name}" {forced}deleted{place}{suffix}', flush=True)

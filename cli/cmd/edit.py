@@ -33,7 +33,7 @@ _HEADER = """# Please edit the object below. Lines beginning with a '#' will be 
 
 async def edit(session: Session, options: EditOptions) -> int:
     """Open the selected objects in one editor, as a List if there are several, and patch those that were changed."""
-    _check_flags(options)
+    check_flags(options)
     items = await builder.select(session, options, options.words, bare_type=True)
     if not items:
         raise CliError("edit cancelled, no objects found")
@@ -45,7 +45,7 @@ async def edit(session: Session, options: EditOptions) -> int:
     return await _edit_until_saved(options, text, partial(_save, session, options, items))
 
 
-def _check_flags(options: EditorFlags) -> None:
+def check_flags(options: EditorFlags) -> None:
     if options.output not in ("", "json", "yaml"):
         raise CliError(
             f'unable to match a printer suitable for the output format "{options.output}", '

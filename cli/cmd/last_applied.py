@@ -6,7 +6,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.edit import _check_flags, edit_text
+from minik8s.cli.cmd.edit import check_flags, edit_text
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.builder import Info
@@ -73,7 +73,7 @@ async def _annotate(
 
 
 async def edit(session: Session, options: ApplyEditLastAppliedOptions) -> int:
-    _check_flags(options)
+    check_flags(options)
     code = 0
     for item in await builder.select(session, options, options.words, bare_type=True):
         if not _annotation(item):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.delete import _delete_all
+from minik8s.cli.cmd._deleting import delete_all
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.deletion import wait_until_gone
@@ -83,4 +83,4 @@ async def _delete_first(session: Session, options: ReplaceOptions, items: list[I
         if not item.name:
             raise CliError(f'error when deleting "{item.source}": resource name may not be empty')
     options.grace_period = options.grace_period or 1  # here --force does not mean an immediate deletion
-    await wait_until_gone(session, await _delete_all(session, options, items, failures), options.timeout)
+    await wait_until_gone(session, await delete_all(session, options, items, failures), options.timeout)

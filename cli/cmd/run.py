@@ -6,9 +6,9 @@ import re
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli._creation import create, report
+from minik8s.cli.cmd._deleting import delete_all
 from minik8s.cli.cmd._detach import DetachKeys
-from minik8s.cli.cmd.create import _create, _report
-from minik8s.cli.cmd.delete import _delete_all
 from minik8s.cli.generators import labels_of, new_object
 from minik8s.cli.generators.overrides import apply_overrides
 from minik8s.cli.resource import builder, watching, writer
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 #: An image reference: optional host and port, lowercase path, optional tag and digest.
-_IMAGE = re.compile(
+IMAGE_REFERENCE = re.compile(
     r"(?:[a-zA-Z0-9][a-zA-Z0-9.-]*(?::[0-9]+)?/)?[a-z0-9]+(?:(?:[._]|__|-+|/)[a-z0-9]+)*(?::\w[\w.-]{0,127})?"
     r"(?:@[A-Za-z][\w.+-]*:[0-9a-fA-F]{32,})?"
 )
@@ -72,7 +72,7 @@ def _check(options: RunOptions) -> None:
     writer.check(options)
     if not options.words or options.before_dash == 0:
         raise UsageError("NAME is required for run")
-    if not _IMAGE.fullmatch(options.image):
+    if not IMAGE_REFERENCE.fullmatch(options.image):
         raise CliError(f'Invalid image name "{options.image}": invalid reference format')
     if options.tty and not options.stdin:
         raise UsageError("-i/--stdin is required for containers with -t/--tty=true")
@@ -100,24 +100,24 @@ async def run(session: Session, options: RunOptions) -> int:
         options.attach = True
     _check(options)
     name = options.words[0]
-    pod = await _create(session, options, apply_overrides(options, pod_of(options, name)))
+    pod = await create(session, options, apply_overrides(options, pod_of(options, name)))
     created = [pod]
     failures = Failures()
     if options.expose:
         try:
-            created.append(await _create(session, options, _service_of_run(options, name)))
-            _report(options, created[-1], "created")
+            created.append(await create(session, options, _service_of_run(options, name)))
+            report(options, created[-1], "created")
         except ApiError as error:
             failures.add(error)
     if not options.attach:
-        _report(options, pod, "created")
+        report(options, pod, "created")
         return failures.report()
     try:
         code = await _attach(session, options, pod["metadata"]["name"])
     finally:
         if options.rm:
             items = [await builder.from_manifest(session, obj) for obj in created]
-            deleted = await _delete_all(session, options, items, failures, quiet=options.quiet)
+            deleted = await delete_all(session, options, items, failures, quiet=options.quiet)
             await wait_until_gone(session, deleted, options.timeout)
     return failures.report() or code
 

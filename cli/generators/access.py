@@ -6,7 +6,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.create import creates
+from minik8s.cli._creation import creates
 from minik8s.cli.generators import labels_of, new_object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer

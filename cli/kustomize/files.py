@@ -44,8 +44,8 @@ class Root:
             raise BuildError(f"'{path}': {problem}")
         if parent and os.path.isabs(path):
             raise BuildError(f"new root '{path}' cannot be absolute")
-        self._ancestors: tuple[Path, ...] = (*parent._ancestors, parent.path) if parent else ()
-        for visited in self._ancestors:
+        self.ancestors: tuple[Path, ...] = (*parent.ancestors, parent.path) if parent else ()
+        for visited in self.ancestors:
             if visited.is_relative_to(self.path):
                 raise BuildError(f"cycle detected: candidate root '{self.path}' contains visited root '{visited}'")
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.checkout import ROOT
 from minik8s.cli.local._sourcefiles import SourceFiles, packages_of
-from minik8s.cli.local.faults import _cluster, _components
+from minik8s.cli.local._targets import named_components, running_cluster
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster.providers.interface import Foreground
 from minik8s.cluster.providers.registry import provider_of
@@ -36,9 +36,9 @@ async def dev(session: Session, options: DevOptions) -> int:
         raise UsageError(f"--debug-port must be between 1 and {_MAX_PORT}")
     if options.debug_port and not importlib.util.find_spec("debugpy"):
         raise CliError(f"--debug-port needs debugpy: {shlex.quote(sys.executable)} -m pip install debugpy")
-    with _cluster(options) as home, _caught_signals() as signals, contextlib.ExitStack() as stack:
+    with running_cluster(options) as home, _caught_signals() as signals, contextlib.ExitStack() as stack:
         stack.callback(_restore_terminal, _terminal_modes())
-        name = _components(home, options)[0]  # the provider stops its other replicas
+        name = named_components(home, options)[0]  # the provider stops its other replicas
         sources = SourceFiles(ROOT / package for package in packages_of(name)) if options.watch else None
         foreground = provider_of(home).foreground(name, options.debug_port)  # a refusal comes first
         _say(f"moving {name} to this terminal; Ctrl-C hands it back")

@@ -267,12 +267,12 @@ class EtcdClient:
         if repeatable is None:
             repeatable = method in _READS
         path = f"/etcdserverpb.{service}/{method}"
-        encoded = await self._send(path, request, timeout, repeatable=repeatable, stream=stream)
+        encoded = await self.send(path, request, timeout, repeatable=repeatable, stream=stream)
         response = response_type.FromString(encoded)
         self._identity.revision = response.header.revision or self._identity.revision
         return response
 
-    async def _send(
+    async def send(
         self, path: str, request: Any, timeout: float | None, *, repeatable: bool, stream: bool = False
     ) -> bytes:
         """Send a request, with retries and failover, and return the encoded response."""

@@ -24,7 +24,7 @@ class TimedTransactions:
         if self._is_supported:
             request = pb.TxnRequest(compare=compare, success=success, failure=failure)
             try:
-                reply = await self._client._send("/minik8s.Timed/Txn", request, None, repeatable=False)
+                reply = await self._client.send("/minik8s.Timed/Txn", request, None, repeatable=False)
             except EtcdError as error:
                 if error.code != "UNIMPLEMENTED":
                     raise

@@ -62,7 +62,7 @@ class Store:
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
         self.index = KeyIndex(backend)
-        self._half_written = False  # the index is ahead of `revision`: inside a write that has changed something
+        self.is_half_written = False  # the index is ahead of `revision`: inside a write that has changed something
         self.load()
 
     def load(self) -> None:
@@ -95,9 +95,9 @@ class Store:
     def range(self, key: bytes, end: bytes, revision: int = 0, limit: int = 0, count_only: bool = False) -> RangeResult:
         """Read the keys in ``[key, end)`` at ``revision``, in order."""
         read_revision = self.check_revision(revision)
-        if end and limit > 0 and not count_only and not self._half_written:
+        if end and limit > 0 and not count_only and not self.is_half_written:
             return self._read_page(key, end, read_revision, limit)
-        if revision <= 0 or (read_revision == self.revision and not self._half_written):
+        if revision <= 0 or (read_revision == self.revision and not self.is_half_written):
             return self._range_newest(key, end, limit, count_only)
         result = RangeResult([], 0)
         for _, record in self.index.scan(key, end):
@@ -305,7 +305,7 @@ class WriteTxn:
     def __exit__(self, kind: Any, value: Any, trace: Any) -> None:
         if self.changes:
             self._store.revision = self.main
-            self._store._half_written = False
+            self._store.is_half_written = False
 
     @property
     def revision(self) -> int:
@@ -341,7 +341,7 @@ class WriteTxn:
         change = Change(key, deleted, kv, store.revision_key_of(previous))
         store.append_change(change, record)
         store.backend.dirty += len(kv) + 64
-        store._half_written = True
+        store.is_half_written = True
         self.changes.append(change)
 
 

@@ -148,11 +148,21 @@ class FlagError(Exception):
 _UNIMPLEMENTED = NO_EFFECT | set(ONLY)
 
 
-def parser(others: Iterable[str] = ()) -> argparse.ArgumentParser:
+class _Parser(argparse.ArgumentParser):
+    #: Each flag's name, without its leading dashes -> its attribute.
+    names: Mapping[str, str] = {}
+
+    def add_argument(self, *spellings: str, **settings: Any) -> argparse.Action:
+        action = super().add_argument(*spellings, **settings)
+        self.names = {**self.names, **{flag[2:]: action.dest for flag in spellings if flag.startswith("--")}}
+        return action
+
+
+def parser(others: Iterable[str] = ()) -> _Parser:
     """Build the argument parser. ``others`` are the unimplemented etcd flags to accept; adding all of them would slow
     start-up.
     """
-    flag_parser = argparse.ArgumentParser(
+    flag_parser = _Parser(
         prog="etcd_raft", description="A key-value store that speaks the etcd v3 API.", allow_abbrev=False,
         epilog="Flags may also come from the environment (ETCD_NAME for --name). Other etcd flags are accepted "
         "if they have no effect, and rejected with a reason if they request an unsupported feature.",
@@ -241,9 +251,9 @@ def parse(argv: list[str], environment: Mapping[str, str] | None = None) -> tupl
     explicit = {argument[2:].partition("=")[0] for argument in argv if argument.startswith("--")}
     from_variables = {variable.removeprefix("ETCD_").lower().replace("_", "-") for variable in variables}
     flag_parser = parser(_UNIMPLEMENTED & (explicit | from_variables))
-    if path and (unknown := explicit - set(_names(flag_parser))):
+    if path and (unknown := explicit - set(flag_parser.names)):
         raise FlagError(f"--config-file: {path}: {min(unknown)!r} is not a flag known to this store")
-    defaults, environment_notes = _from_environment(variables, flag_parser, explicit)
+    defaults, environment_notes = _from_environment(variables, flag_parser.names, explicit)
     flag_parser.set_defaults(**defaults)
     notes += environment_notes
     flags = flag_parser.parse_args(argv)
@@ -261,21 +271,10 @@ def _flag_value(argv: list[str], name: str) -> str:
     return ""
 
 
-def _names(flag_parser: argparse.ArgumentParser) -> dict[str, str]:
-    """Map each flag name, without its leading dashes, to its argparse attribute."""
-    return {
-        option[2:]: action.dest
-        for action in flag_parser._actions
-        for option in action.option_strings
-        if option[:2] == "--"
-    }
-
-
 def _from_environment(
-    variables: Mapping[str, str], flag_parser: argparse.ArgumentParser, explicit: set[str]
+    variables: Mapping[str, str], names: Mapping[str, str], explicit: set[str]
 ) -> tuple[dict[str, str], list[str]]:
     """Return the flag defaults that ``ETCD_*`` variables set, and notices about the variables that are unused."""
-    names = _names(flag_parser)
     flags_by_variable = {f"ETCD_{name.upper().replace('-', '_')}": name for name in names}
     defaults: dict[str, str] = {}
     notes: list[str] = []
