@@ -7,6 +7,7 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.last_applied import saved
@@ -63,7 +64,7 @@ async def create(session: Session, options: GeneratorFlags, manifest: Object) ->
     names_namespace = options.command not in ("run", "expose") or writer.dry_run(options) == "client"
     if session.options.namespace and names_namespace and manifest["kind"] not in _CLUSTER_SCOPED:
         manifest["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
-    if getattr(options, "append_hash", False):
+    if OptionalFlags(options).append_hash:
         from minik8s.cli.kustomize.generators import digest
 
         manifest["metadata"] = {**manifest["metadata"], "name": f"{meta['name']}-{digest(manifest, meta['name'])}"}

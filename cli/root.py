@@ -5,9 +5,9 @@ import sys
 from importlib import import_module
 from typing import Any
 
+from minik8s.cli.flags import FlagError, Options, flags_of, parse
 from minik8s.cli.table import COMMANDS, CONNECTION, Command, find
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import FlagError, Options, flags_of, parse
 
 
 def run(name: str, arguments: list[str], *, uses_kuberc: bool = True) -> int:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from minik8s.apimachinery.release import VERSION
 from minik8s.cli._kind import commands
-from minik8s.cli.util.flags import Options
+from minik8s.cli.flags import Options
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import releases
 from minik8s.cluster.progress import Progress

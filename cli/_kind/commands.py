@@ -10,7 +10,7 @@ from pathlib import Path
 
 from minik8s.cli._kind import contexts
 from minik8s.cli.cmd.version import client_version
-from minik8s.cli.util.flags import Options
+from minik8s.cli.flags import Options
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import releases
 from minik8s.cluster.operations.lifecycle.down import down

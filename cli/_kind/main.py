@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from minik8s.cli._kind import action, commands
+from minik8s.cli.flags import FlagError, Options, flags_of, parse
 from minik8s.cli.local.lifecycle import interrupt
-from minik8s.cli.util.flags import FlagError, Options, flags_of, parse
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError

@@ -6,9 +6,9 @@ from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from minik8s.cli.printers import printing
-from minik8s.cli.resource.discovery import ApiResource
-from minik8s.cli.resource.restmapper import preferred_versions
+from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
+from minik8s.cli.util.restmapper import preferred_versions
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.cmd.plugin import plugins as plugins
+from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.table import COMMANDS, CONNECTION, find, subcommands_of
 from minik8s.cli.util.errors import UsageError
-from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cli.util.session import Session, execute
 
 if TYPE_CHECKING:

@@ -254,9 +254,7 @@ async def set_context(session: Session, options: ConfigSetContextOptions) -> int
     config = Kubeconfig(options, holding=("contexts", name))
     outcome = "created" if config.find("contexts", name) is None else "modified"
     context = config.inner("contexts", name)
-    for field in ("cluster", "user", "namespace"):
-        if field in options.given:
-            context[field] = getattr(options, field)
+    context |= _given(options, cluster=options.cluster, user=options.user, namespace=options.namespace)
     config.write()
     print(f'Context "{name}" {outcome}.')
     return 0
@@ -356,10 +354,9 @@ async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int
     cluster = config.inner("clusters", name)
     if "server" in options.given:  # the name belonged to the former server
         cluster.pop("tls-server-name", None)
-    for field in ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url"):
-        if field in options.given:
-            cluster[field] = getattr(options, field.replace("-", "_"))
-    _set_file(options, cluster, "certificate-authority")
+    cluster |= _given(options, server=options.server, tls_server_name=options.tls_server_name)
+    cluster |= _given(options, insecure_skip_tls_verify=options.insecure_skip_tls_verify, proxy_url=options.proxy_url)
+    _set_file(options, cluster, "certificate-authority", options.certificate_authority)
     # The two contradict each other, so setting one clears the other.
     if "insecure-skip-tls-verify" in options.given and options.insecure_skip_tls_verify:
         cluster.pop("certificate-authority", None)
@@ -378,9 +375,7 @@ async def set_credentials(session: Session, options: ConfigSetCredentialsOptions
     _check_credentials(options)
     config = Kubeconfig(options, holding=("users", name))
     user = config.inner("users", name)
-    for field in ("token", "username", "password"):
-        if field in options.given:
-            user[field] = getattr(options, field)
+    user |= _given(options, token=options.token, username=options.username, password=options.password)
     # A user with both a token and a password is invalid.
     if options.token:
         user.pop("username", None)
@@ -389,8 +384,8 @@ async def set_credentials(session: Session, options: ConfigSetCredentialsOptions
         user.pop("token", None)
     _set_exec(options, user)
     _set_auth_provider(options, user)
-    _set_file(options, user, "client-certificate")
-    _set_file(options, user, "client-key")
+    _set_file(options, user, "client-certificate", options.client_certificate)
+    _set_file(options, user, "client-key", options.client_key)
     config.write()
     print(f'User "{name}" set.')
     return 0
@@ -457,14 +452,19 @@ def _set_exec(options: ConfigSetCredentialsOptions, user: Document) -> None:
     user["exec"] = existing | {field: value for flag, (field, value) in flags.items() if flag in options.given}
 
 
-def _set_file(options: EmbedFlags, inner: Document, field: str) -> None:
+def _given(options: GlobalOptions, **values: object) -> Document:
+    """Return the values whose flags were given, by the flags' names."""
+    return {flag: value for name, value in values.items() if (flag := name.replace("_", "-")) in options.given}
+
+
+def _set_file(options: EmbedFlags, inner: Document, field: str, file: str) -> None:
     """Store the file named by the ``--FIELD`` flag in the kubeconfig entry ``inner``, if that flag was given.
 
     The entry gets the file's absolute path or, with ``--embed-certs``, its base64 content under ``FIELD-data``.
     """
     if field not in options.given:
         return
-    path = Path(getattr(options, field.replace("-", "_")))
+    path = Path(file)
     inner.pop(field, None)
     inner.pop(f"{field}-data", None)
     if not options.embed_certs:

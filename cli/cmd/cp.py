@@ -14,7 +14,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, NamedTuple
 
 from minik8s.cli.cmd.exec import PROTOCOLS, exit_code, parse_outcome
-from minik8s.cli.util import pods
+from minik8s.cli.resource import pods
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams

@@ -15,10 +15,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError
 from minik8s.cli.cmd.exec import attach_or_log
 from minik8s.cli.cmd.run import IMAGE_REFERENCE
-from minik8s.cli.resource import builder, manifests, watching, writer
-from minik8s.cli.util import pods
+from minik8s.cli.flags import key_values
+from minik8s.cli.resource import builder, manifests, pods, watching, writer
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.cli.util.flags import key_values
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
@@ -87,9 +86,10 @@ async def debug(session: Session, options: DebugOptions) -> int:
 def _check_mode(options: DebugOptions, command: list[str]) -> None:
     """Refuse the flags that need ``--copy-to``, or that conflict with it."""
     if not options.copy_to:
-        for flag in ("replace", "same_node", "set_image"):
-            if getattr(options, flag):
-                raise CliError(f"--{flag.replace('_', '-')} may only be used with --copy-to.")
+        copy_flags = {"replace": options.replace, "same-node": options.same_node, "set-image": options.set_image}
+        for flag, value in copy_flags.items():
+            if value:
+                raise CliError(f"--{flag} may only be used with --copy-to.")
         if not options.image:
             raise CliError("you must specify --image when not using --copy-to.")
     elif not (options.image or options.set_image or command):
@@ -320,9 +320,10 @@ def _strip_copy(options: DebugOptions, meta: Object, spec: Object) -> None:
     spec.setdefault("shareProcessNamespace", True)
     if not options.keep_init_containers:
         spec.pop("initContainers", None)
+    probes = {"liveness": options.keep_liveness, "readiness": options.keep_readiness, "startup": options.keep_startup}
     for container in spec["containers"]:
-        for probe in ("liveness", "readiness", "startup"):
-            if not getattr(options, f"keep_{probe}"):
+        for probe, is_kept in probes.items():
+            if not is_kept:
                 container.pop(f"{probe}Probe", None)
 
 

@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd._detach import DetachKeys
-from minik8s.cli.resource import manifests
-from minik8s.cli.util import pods
+from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.resource import manifests, pods
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
@@ -117,7 +117,7 @@ async def connect(
             print("Unable to use a TTY - input is not a terminal or the right kind of file", file=sys.stderr)
         options.tty = options.tty and not options.stdin
     can_detach = command is None and options.stdin and options.tty
-    detach_keys = DetachKeys(getattr(options, "detach_keys", "")) if can_detach else None
+    detach_keys = DetachKeys(OptionalFlags(options).detach_keys) if can_detach else None
 
     params: list[tuple[str, Any]] = [("command", word) for word in command or []]
     params += [("container", container), ("stdout", "true")]

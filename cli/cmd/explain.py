@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 from typing import TYPE_CHECKING, Any
 
-from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 

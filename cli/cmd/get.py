@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests
-from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError

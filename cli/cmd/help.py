@@ -5,10 +5,10 @@ import sys
 import textwrap
 
 from minik8s.cli.cmd.plugin import exec_plugin
+from minik8s.cli.flags import Flag, FlagError, flags_of, parse
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, subcommands_of
 from minik8s.cli.util.errors import program_name
-from minik8s.cli.util.flags import Flag, FlagError, flags_of, parse
 
 _GLOBAL = 'Run "mk8s options" to see the flags that all API commands share.'
 #: What other tools call our commands.

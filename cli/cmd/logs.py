@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.local import componentlogs
-from minik8s.cli.util import pods
+from minik8s.cli.resource import pods
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.rest import ApiError

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
+from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.table import CONNECTION, find
 from minik8s.cli.util.errors import CliError, print_error, program_name
-from minik8s.cli.util.flags import flags_of, parse
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import PluginListOptions

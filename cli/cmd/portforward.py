@@ -12,8 +12,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource import pods
 from minik8s.cli.resource.builder import parse_names
-from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.cluster.state import selection

@@ -31,11 +31,13 @@ _REPLACED = ("host", "connection", "authorization")
 @concurrent
 async def proxy(session: Session, options: ProxyOptions) -> int:
     """Serve until interrupted."""
-    for field in ("accept_hosts", "accept_paths", "reject_methods", "reject_paths"):
+    accepted = {"accept-hosts": options.accept_hosts, "accept-paths": options.accept_paths}
+    rejected = {"reject-methods": options.reject_methods, "reject-paths": options.reject_paths}
+    for flag, patterns in (accepted | rejected).items():
         try:
-            _compile(getattr(options, field))
+            _compile(patterns)
         except re.error as error:
-            raise CliError(f"--{field.replace('_', '-')}: {error}") from None
+            raise CliError(f"--{flag}: {error}") from None
 
     if options.www and not os.path.isdir(options.www):
         raise CliError(f"--www: {options.www} is not a directory")

@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource import writer
 from minik8s.cli.resource.builder import Info, Selection, list_all
 from minik8s.cli.resource.deletion import wait_until_gone
-from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.resource.last_applied import LAST_APPLIED
+from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session
 
@@ -29,7 +30,7 @@ _DEFAULT_ALLOWLIST = (
 
 def check(options: PruneFlags) -> None:
     """Raise CliError if ``--prune`` has neither ``--all`` nor a selector, or has both."""
-    selects_all = getattr(options, "all", True)  # diff has no --all flag
+    selects_all = OptionalFlags(options).all in (True, None)  # diff has no --all flag
     if options.prune and not (selects_all or Selection.of(options).selector):
         raise CliError(
             "all resources selected for prune without explicitly passing --all. To prune all resources, pass the "

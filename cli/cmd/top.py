@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import Quantity
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session
@@ -89,7 +90,7 @@ async def _fetch_metrics(session: Session, options: TopFlags, plural: str, names
     if options.sort_by not in ("", *_RESOURCES):
         raise CliError("--sort-by accepts only cpu or memory")
     client = session.client.resource("metrics.k8s.io/v1beta1", plural)
-    fields = getattr(options, "field_selector", "")
+    fields = OptionalFlags(options).field_selector
     if len(options.words) > 1:
         raise UsageError(f"{plural.removesuffix('s')} [NAME | -l label]")
     if options.words and (options.selector or fields):

@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object, get_condition
 from minik8s.cli.cmd.apply import apply_object
+from minik8s.cli.flags import OptionalFlags, flags_of, parse
 from minik8s.cli.printers import printing, timeline
 from minik8s.cli.resource import builder
 from minik8s.cli.resource.crashloops import crash_loop
 from minik8s.cli.resource.readiness import has_failed, is_ready
 from minik8s.cli.table import deploy
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
-from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.componentbase import optional, wait
 from minik8s.componentbase.formats.printable import printable
@@ -70,13 +70,14 @@ async def _call(session: Session, method: str, path: str = "", body: Any = None)
 def _check(options: GlobalOptions, *, words: int = 0) -> None:
     if len(options.words) > words:
         raise UsageError(f"unexpected argument {options.words[words]!r}")
-    if getattr(options, "output", "") not in ("", "json"):
+    flags = OptionalFlags(options)
+    if flags.output not in ("", "json"):
         raise UsageError("the only output format is json")
     try:
-        otlp.check(getattr(options, "otlp_endpoint", ""), getattr(options, "otlp_protocol", ""))
+        otlp.check(flags.otlp_endpoint, flags.otlp_protocol)
     except ValueError as error:
         raise UsageError(str(error)) from None
-    exports = getattr(options, "otlp_endpoint", "") or otlp.is_configured()
+    exports = flags.otlp_endpoint or otlp.is_configured()
     if exports and (failure := optional.install_extra("otlp")):
         raise CliError(failure)
 

@@ -5,8 +5,8 @@ from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING, cast
 
 from minik8s.cli.cmd import drain as command
+from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.table import COMMANDS
-from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:

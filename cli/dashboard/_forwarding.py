@@ -12,8 +12,8 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector, from_set
 from minik8s.cli.cmd.portforward import parse_ports, relay
+from minik8s.cli.resource.pods import order
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.pods import order
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError

@@ -11,7 +11,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.resource import builder
-from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.componentbase.auth.kubeconfig import ConfigError

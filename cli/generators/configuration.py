@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery import quantity, selectors
 from minik8s.apimachinery.meta import Object
 from minik8s.cli._creation import creates
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.generators import int_or_string, new_object
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name
@@ -60,8 +61,8 @@ def _data(options: FromFileFlags) -> dict[str, bytes]:
 
 def _entries(options: FromFileFlags) -> Iterator[tuple[str, bytes, str]]:
     """Yield each key and value that the flags give, with the prefix for its errors: an env file's name and line."""
-    literals = getattr(options, "from_literal", ())
-    env_files = getattr(options, "from_env_file", ())
+    literals = OptionalFlags(options).from_literal
+    env_files = OptionalFlags(options).from_env_file
     if env_files and (options.from_file or literals):
         raise CliError("from-env-file cannot be combined with from-file or from-literal")
     for source in options.from_file:

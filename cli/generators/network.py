@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli._creation import creates
+from minik8s.cli.flags import OptionalFlags, key_values
 from minik8s.cli.generators import int_or_string, new_object
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import key_values
 from minik8s.cli.util.session import one_name, require
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ def _service(options: ServicePortFlags, type_: str, **more: Any) -> Object:
     if not ports and type_ != "ExternalName" and more.get("clusterIP") != "None":
         raise CliError("at least one tcp port specifier must be provided")
     for port in ports:
-        if node_port := getattr(options, "node_port", 0):
+        if node_port := OptionalFlags(options).node_port:
             port["nodePort"] = node_port
     address = {"clusterIP": more.pop("clusterIP")} if more.get("clusterIP") else {}
     spec = {**_omit_empty(ports=ports), "selector": {"app": name}, **address, "type": type_, **more}

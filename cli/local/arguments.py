@@ -9,8 +9,8 @@ import sys
 from collections.abc import Callable, Container
 from typing import Any, NoReturn
 
+from minik8s.cli.flags import Flag, flags_of
 from minik8s.cli.table import COMMANDS
-from minik8s.cli.util.flags import Flag, flags_of
 from minik8s.cli.util.helpparser import HelpParser
 
 #: Converts a flag's value. Raises ``argparse.ArgumentTypeError``.

@@ -47,10 +47,11 @@ async def build(session: Session, options: ImageBuildOptions) -> int:
     """Build an image from a directory. ``--cmd`` and ``--entrypoint`` are split into words by shell rules."""
     if len(options.words) != 1 or not options.tag:
         raise UsageError("one directory and --tag NAME are required")
-    flags = [f"--{name}={getattr(options, name)}" for name in ("tag", "workdir", "user", "to")]
+    flags = [f"--tag={options.tag}", f"--workdir={options.workdir}", f"--user={options.user}", f"--to={options.to}"]
     flags += [f"--from={options.from_}"]
     try:
-        flags += [f"--{name}={word}" for name in ("entrypoint", "cmd") for word in shlex.split(getattr(options, name))]
+        flags += [f"--entrypoint={word}" for word in shlex.split(options.entrypoint)]
+        flags += [f"--cmd={word}" for word in shlex.split(options.cmd)]
     except ValueError as error:
         raise CliError(f"cannot parse --cmd or --entrypoint: {error}") from None
     flags += [f"--env={variable}" for variable in options.env]

@@ -13,8 +13,6 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import ScenarioSimulateOptions
     from minik8s.cli.util.session import Session
 
-_FORWARDED_FLAGS = ("seed", "seeds", "faults", "etcd", "apiservers", "start")
-
 
 async def simulate(session: Session, options: ScenarioSimulateOptions) -> int:
     """Start the simulation in a new interpreter, since only that can fix the hashes of strings, and with them the
@@ -22,7 +20,8 @@ async def simulate(session: Session, options: ScenarioSimulateOptions) -> int:
     """
     if len(options.words) != 1:
         raise UsageError("exactly one scenario FILE is required")
-    flags = [f"--{name}={getattr(options, name)}" for name in _FORWARDED_FLAGS]
+    flags = [f"--seed={options.seed}", f"--seeds={options.seeds}", f"--faults={options.faults}"]
+    flags += [f"--etcd={options.etcd}", f"--apiservers={options.apiservers}", f"--start={options.start}"]
     if options.trace:
         flags.append("--trace")
     command = [sys.executable, "-P", "-m", "minik8s.simulation", *flags, "--", options.words[0]]

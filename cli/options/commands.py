@@ -12,10 +12,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Protocol
 
+from minik8s.cli.flags import flags_of
 from minik8s.cli.options.shared import GlobalOptions
 from minik8s.cli.table import COMMANDS
 from minik8s.cli.table.cluster import CLUSTER, FAULTS
-from minik8s.cli.util.flags import flags_of
 
 #: Command -> the options that are not flags: the command sets them itself, for the shared code that it calls.
 _DERIVED: dict[str, dict[str, type]] = {

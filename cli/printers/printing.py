@@ -10,6 +10,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.printers.terminal import aligned, escaped
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import pretty_json
@@ -120,7 +121,7 @@ class TablePrinter:
 
 def output_format(options: OutputFlags) -> str:
     """Combine ``-o`` and ``--template`` into one output format, such as ``go-template={{.kind}}``."""
-    template = getattr(options, "template", "")
+    template = OptionalFlags(options).template
     if template and options.output in ("json", "yaml") and "output" not in options.given:  # a command's default
         return f"go-template={template}"
     if template and options.output in ("", *_JSONPATH_FORMATS, *_GO_TEMPLATE_FORMATS):
@@ -145,9 +146,9 @@ def print_with_flags(
         names=names,
         as_list=as_list,
         list_metadata=list_metadata,
-        managed=getattr(options, "show_managed_fields", False),
-        missing_ok=getattr(options, "allow_missing_template_keys", True),
-        headers=not getattr(options, "no_headers", False),
+        managed=OptionalFlags(options).show_managed_fields,
+        missing_ok=OptionalFlags(options).allow_missing_template_keys,
+        headers=not OptionalFlags(options).no_headers,
     )
 
 

@@ -7,8 +7,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource import manifests
-from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
@@ -155,7 +156,7 @@ def _refuse_names(words: list[str]) -> None:
 def _check(options: GlobalOptions, words: list[str]) -> Selection:
     """Return the selection. Raises CliError if two ways of naming objects contradict each other."""
     selection = Selection.of(options)
-    is_write = hasattr(options, "dry_run") and not selection.local
+    is_write = OptionalFlags(options).dry_run is not None and not selection.local
     if is_write and selection.all_namespaces and options.namespace:
         raise CliError("cannot set --namespace and --all-namespaces at the same time")
     if manifests.given(options):

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.componentbase.formats import reader
 from minik8s.componentbase.formats.reader.source import check_size
@@ -36,14 +37,13 @@ _HEAD = {
 
 def given(options: GlobalOptions) -> bool:
     """Return whether ``-f`` or ``-k`` is set."""
-    return bool(getattr(options, "filename", None) or getattr(options, "kustomize", ""))
+    return bool(OptionalFlags(options).filename or OptionalFlags(options).kustomize)
 
 
 def is_one_source(options: GlobalOptions) -> bool:
     """Return whether the objects come from a single source. As in kubectl, a directory is one without ``-R``."""
-    paths = getattr(options, "filename", [])
-    is_recursive = getattr(options, "recursive", False)
-    return len(paths) <= 1 and not any(is_recursive and os.path.isdir(path) for path in paths)
+    flags = OptionalFlags(options)
+    return len(flags.filename) <= 1 and not (flags.recursive and any(map(os.path.isdir, flags.filename)))
 
 
 def required(options: GlobalOptions) -> list[tuple[str, Object]]:
@@ -55,16 +55,16 @@ def required(options: GlobalOptions) -> list[tuple[str, Object]]:
 
 def named(options: GlobalOptions) -> list[tuple[str, Object]]:
     """Return ``(source, object)`` for each object of ``-f`` or ``-k``, with Lists flattened. Raises CliError."""
-    paths = getattr(options, "filename", [])
-    if folder := getattr(options, "kustomize", ""):
-        if paths:
+    flags = OptionalFlags(options)
+    if folder := flags.kustomize:
+        if flags.filename:
             raise CliError("only one of -f or -k can be specified")
-        if getattr(options, "recursive", False) and "recursive" in options.given:
+        if flags.recursive and "recursive" in options.given:
             raise CliError("the -k flag can't be used with -f or -R")
         from minik8s.cli.kustomize import build
 
         return [(folder, manifest) for manifest in build(folder)]
-    return [entry for path in paths for entry in _in_path(path, getattr(options, "recursive", False))]
+    return [entry for path in flags.filename for entry in _in_path(path, flags.recursive)]
 
 
 def read(paths: list[str]) -> list[Object]:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import json_merge
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource import writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import print_error, program_name
@@ -22,7 +23,7 @@ _CLASSIFIED = ("password", "token", "username")
 
 def recorded(options: GlobalOptions, obj: Object) -> Object:
     """Return the object with the command line in its annotations, or unchanged without ``--record``."""
-    if not getattr(options, "record", False):
+    if not OptionalFlags(options).record:
         return obj
     meta = obj.get("metadata") or {}
     annotations = {**(meta.get("annotations") or {}), CHANGE_CAUSE: _command_line(options)}
@@ -34,7 +35,7 @@ async def record(session: Session, options: GlobalOptions, item: Info, obj: Obje
     patch = json_merge.diff(obj, recorded(options, obj))
     if not patch or writer.dry_run(options) == "client":
         return obj
-    subresource = getattr(options, "subresource", None)
+    subresource = OptionalFlags(options).subresource
     try:
         return await writer.send(
             session, options, "PATCH", item, patch, content_type=MERGE_PATCH, subresource=subresource

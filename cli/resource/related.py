@@ -3,8 +3,9 @@
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource.builder import list_all
-from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.session import Session
 
 
@@ -12,7 +13,7 @@ async def list_related(
     session: Session, api_version: str, plural: str, namespace: str | None = None, **selectors: Any
 ) -> list[Object]:
     """List a built-in resource in pages of ``--chunk-size``, without discovery."""
-    if not getattr(getattr(session, "options", None), "chunk_size", 0):  # minik8s.testing's session is only a client
+    if not OptionalFlags(getattr(session, "options", None)).chunk_size:  # minik8s.testing's session is only a client
         client = session.client.resource(api_version, plural)
         return (await client.list(namespace, **selectors))["items"]
     group, _, version = api_version.rpartition("/")

@@ -10,6 +10,7 @@ import sys
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError, print_error
@@ -96,7 +97,7 @@ def _replace_booleans(values: dict[str, Any]) -> None:
 def check(options: GlobalOptions) -> None:
     """Raise CliError if a write flag or the output format is invalid. Each write does this first."""
     _flags(options)
-    if hasattr(options, "template"):
+    if OptionalFlags(options).template is not None:
         printing.check_format(cast("OutputFlags", options))
 
 

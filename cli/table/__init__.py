@@ -3,6 +3,7 @@
 To add a command, add a row here, and its function. :mod:`cli.options.commands` derives its options' type from the row.
 """
 
+from minik8s.cli.flags import flags_of
 from minik8s.cli.table import (
     _kuberc,
     basic,
@@ -21,7 +22,6 @@ from minik8s.cli.table import (
     troubleshooting,
 )
 from minik8s.cli.table.row import CONNECTION, Command
-from minik8s.cli.util.flags import flags_of
 
 #: Heading in the help -> its commands. A parent such as ``rollout`` has a row of its own.
 GROUPS: dict[str, tuple[Command, ...]] = {

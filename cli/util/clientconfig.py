@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError
 from minik8s.componentbase.auth.kubeconfig import Config, ConfigError, server_url
 from minik8s.componentbase.auth.kubeconfigfile import InvalidConfig
@@ -108,7 +109,7 @@ def _identity_flags(options: ConnectionOptions) -> dict[str, Any]:
     As in kubectl, each flag overrides only its own field of the kubeconfig.
     """
     extra: dict[str, tuple[str, ...]] = {}
-    for text in getattr(options, "as_user_extra", ()):
+    for text in OptionalFlags(options).as_user_extra:
         key, equals, value = text.partition("=")
         if not (key and equals):
             raise CliError(f'invalid --as-user-extra "{text}": write KEY=VALUE')

@@ -4,8 +4,8 @@ import os
 import shutil
 from typing import Any
 
+from minik8s.cli.flags import Flag, Options
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.cli.util.flags import Flag, Options
 from minik8s.componentbase.formats import reader
 from minik8s.componentbase.formats.shapes import mismatch
 
@@ -96,8 +96,7 @@ def set_defaults(entry: dict[str, Any], flags: list[Flag], options: Options) -> 
         if flag is None:
             raise CliError(f"kuberc: invalid flag {option.get('name')} for command {entry.get('command')}")
         if flag.name not in typed:
-            options.given.add(flag.name)
-            setattr(options, flag.attribute, flag.read(option.get("default") or "", getattr(options, flag.attribute)))
+            flag.assign(options, option.get("default") or "")
 
 
 def check_credential_plugin(preference: Preference, program: str) -> None:

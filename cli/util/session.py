@@ -15,6 +15,7 @@ from collections.abc import Callable, Coroutine
 from functools import cached_property, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_error
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import target
@@ -23,7 +24,7 @@ from minik8s.componentbase.formats.reader import ReadError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import ConnectionOptions, GlobalOptions
-    from minik8s.cli.resource.restmapper import RESTMapper
+    from minik8s.cli.util.restmapper import RESTMapper
     from minik8s.componentbase.auth.kubeconfig import Config
     from minik8s.kubeclient.rest import Client
 
@@ -120,8 +121,8 @@ class Session:
 
     @cached_property
     def mapper(self) -> RESTMapper:
-        from minik8s.cli.resource.discovery import DiscoveryCache
-        from minik8s.cli.resource.restmapper import RESTMapper
+        from minik8s.cli.util.discovery import DiscoveryCache
+        from minik8s.cli.util.restmapper import RESTMapper
 
         folder = os.environ.get("KUBECACHEDIR", "") if "cache-dir" not in self.options.given else self.options.cache_dir
         return RESTMapper(self.client, DiscoveryCache(folder or os.path.expanduser("~/.kube/cache"), self.config))
@@ -212,7 +213,7 @@ def execute(command: Command, options: ConnectionOptions) -> int:
         session = Session(options)
         gc.enable()  # a command such as `get --watch` may run for days
         try:
-            if getattr(options, "match_server_version", False) and not getattr(options, "local", False):
+            if OptionalFlags(options).match_server_version and not OptionalFlags(options).local:
                 from minik8s.cli.util.clientconfig import check_server_version
 
                 await check_server_version(session.client)

@@ -146,8 +146,8 @@ def _plan(options: Options, read_manifests: ManifestReader) -> Plan:
 
 
 def _limits(options: Options, steps: int) -> Limits:
-    for flag in ("budget", "settle", "timeout"):
-        if getattr(options, flag) <= 0:
+    for flag, seconds in {"budget": options.budget, "settle": options.settle, "timeout": options.timeout}.items():
+        if seconds <= 0:
             raise InvalidOptions(f"--{flag} must be more than 0s")
     if not 0 <= options.jobs <= _MAX_JOBS:
         raise InvalidOptions(f"--jobs {options.jobs}: use 1 to {_MAX_JOBS}")
@@ -230,12 +230,12 @@ def _exit_code(result: _report.Result, options: Options) -> int:
 def _repeat_command(options: Options, only: str) -> str:
     """Return the command line that checks one point, with the flags that decide how a run goes."""
     words = [os.environ.get("MK8S_COMMAND", "mk8s"), "operator", "check"]
-    words += [f"--{flag}={path}" for flag in ("setup", "apply") for path in getattr(options, flag)]
-    words += [
-        f"--{flag}={getattr(options, flag)}" for flag in ("steps", "deployment", "namespace") if flag in options.given
-    ]
-    words += [f"--{flag}={getattr(options, flag):g}s" for flag in ("settle", "timeout") if flag in options.given]
-    words += [f"--{flag.replace('_', '-')}" for flag in ("host_network", "in_cluster") if getattr(options, flag)]
+    words += [f"--setup={path}" for path in options.setup] + [f"--apply={path}" for path in options.apply]
+    values = {"steps": options.steps, "deployment": options.deployment, "namespace": options.namespace}
+    values |= {"settle": f"{options.settle:g}s", "timeout": f"{options.timeout:g}s"}
+    words += [f"--{flag}={value}" for flag, value in values.items() if flag in options.given]
+    switches = {"--host-network": options.host_network, "--in-cluster": options.in_cluster}
+    words += [flag for flag, is_set in switches.items() if is_set]
     words.append(f"--only={only}")
     if options.words:
         words += ["--", *options.words]

@@ -11,9 +11,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.describe import events_about
 from minik8s.cli.cmd.wait import WaitCondition
 from minik8s.cli.resource import manifests
-from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
-from minik8s.cli.resource.restmapper import RESTMapper
+from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.errors import CliError
+from minik8s.cli.util.restmapper import RESTMapper
 from minik8s.componentbase.formats.yamlwriter import dump
 from minik8s.diagnosis import Diagnosis, diagnose
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client

@@ -9,11 +9,11 @@ import pytest
 
 from minik8s.cli.__main__ import main
 from minik8s.cli.cmd.help import distance, overview
+from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.root import load
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, find, subcommands_of
 from minik8s.cli.table.diagnosis import WHY
 from minik8s.cli.table.tracing import TRACING
-from minik8s.cli.util.flags import flags_of, parse
 from tests.cli.conftest import HAS_KUBECTL_1_33, KUBECTL, NEEDS_KNOWN_KUBECTL
 from tests.cli.pairs import outcomes, server, sockets
 from tests.conftest import REPOSITORY

@@ -4,17 +4,15 @@ import re
 import subprocess
 import sys
 import typing
-from pathlib import Path
+from collections.abc import Sequence
 
 import pytest
 
 from minik8s.cli import root
+from minik8s.cli.flags import OptionalFlags, Options, flags_of
 from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.options import commands, shared
 from minik8s.cli.table import COMMANDS, CONNECTION
-from minik8s.cli.util.flags import Options, flags_of
-
-PROTOCOLS = [value for value in vars(shared).values() if isinstance(value, type)]
 
 
 def declared_flags(protocol):
@@ -83,13 +81,6 @@ def test_help_and_completion_offer_a_local_commands_own_flags(capsys):
     assert capsys.readouterr().out == parser_for("down").format_help()
 
 
-def test_optional_flags_read_with_getattr_exist_in_some_protocol():
-    known = {name for protocol in PROTOCOLS for name in getattr(protocol, "__annotations__", ())}
-    known.update(*commands._option_types().values(), *commands._local_types().values())
-    for file in Path(root.__file__).parent.rglob("*.py"):
-        assert set(re.findall(r'(?:get|has)attr\((?:session\.)?options, "(\w+)"', file.read_text())) <= known, file
-
-
 def test_loading_every_command_does_not_import_the_protocols():
     script = """
 import sys
@@ -100,3 +91,18 @@ for command in table.COMMANDS.values():
 assert "minik8s.cli.options" not in sys.modules
 """
     subprocess.run([sys.executable, "-c", script], check=True, timeout=120)
+
+
+def test_each_optional_flag_has_the_type_that_a_command_gives_it():
+    declared = [table_flags(CONNECTION), *commands._option_types().values(), *commands._local_types().values()]
+    for name, hint in typing.get_type_hints(OptionalFlags).items():
+        expected = list[str] if hint == Sequence[str] else hint
+        assert expected | None in [flags[name] | None for flags in declared if name in flags], name
+
+
+def test_optional_flags_are_read_from_any_object():
+    class Partial:
+        record = True
+
+    for options in (Partial(), Options(record=True)):
+        assert (OptionalFlags(options).record, OptionalFlags(options).filename) == (True, ())

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.table import CONNECTION
 from minik8s.cli.util.environment import environment_with_context
-from minik8s.cli.util.flags import flags_of, parse
 from minik8s.componentbase.auth.kubeconfig import Config
 
 

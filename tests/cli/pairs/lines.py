@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from itertools import combinations, product
 from typing import NamedTuple
 
+from minik8s.cli.flags import flags_of
 from minik8s.cli.table import COMMANDS, CONNECTION
-from minik8s.cli.util.flags import flags_of
 
 _FILES = "-f @/web.json | -f @/app | -f @/mixed.yaml | -k @/overlay"
 _OBJECTS = f"@/web | @ web db | @/absent @/locked @/web | @ | {_FILES}"

@@ -8,9 +8,9 @@ import subprocess
 import pytest
 from cryptography import x509
 
+from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.table import CONNECTION
 from minik8s.cli.util import session
-from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import certificates, keyfiles, validity
 from minik8s.cluster.planning.parts import Request

@@ -57,7 +57,7 @@ explanation: |
   it gets a warning, and that is the time to change them.
 reading:
   - https://kubernetes.io/docs/reference/using-api/deprecation-guide/
-  - cli/resource/discovery.py
+  - cli/util/discovery.py
 mistakes:
   - run: |
       mk8s apply -f - <<'END'

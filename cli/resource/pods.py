@@ -4,6 +4,7 @@ import sys
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource.builder import Info, parse_names
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, with_timeout
@@ -15,7 +16,7 @@ async def pod_of(session: Session, word: str, *, refusal: str = "cannot attach t
     If there is none yet, wait for up to ``--pod-running-timeout``.
     """
     pods = await pods_of(session, word, refusal=refusal)
-    timeout = getattr(session.options, "pod_running_timeout", 0)
+    timeout = OptionalFlags(session.options).pod_running_timeout
     if not pods and not timeout:
         raise CliError(f"no pods found for {word}")
     if not pods:

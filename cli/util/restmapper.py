@@ -8,7 +8,7 @@ and refreshed when a lookup misses. The cache is not trusted for what a CRD can 
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
+from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.componentbase.formats.shapes import mismatch
 from minik8s.kubeclient.rest import Client

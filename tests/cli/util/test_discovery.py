@@ -1,7 +1,7 @@
 import os
 from pathlib import Path
 
-from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
+from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
 from minik8s.componentbase.auth.kubeconfig import Config
 from tests.cli.conftest import Commands
 

@@ -10,7 +10,7 @@ the choices, in lower case. ``<X,...>`` is a list. ``<[X]>`` may be left out, wh
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 _LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?)(?: <(\S+)>)?:(?: +|$)(.*)")
@@ -77,6 +77,11 @@ class Flag(NamedTuple):
                 f'invalid argument "{text}" for "{self._names}" flag: time: invalid duration "{text}"'
             ) from None
 
+    def assign(self, options: "Options", text: str) -> None:
+        """Parse ``text`` into the options, where the flag then counts as given."""
+        options.given.add(self.name)
+        setattr(options, self.attribute, self.read(text, getattr(options, self.attribute)))
+
     def _invalid(self, text: str, function: str) -> FlagError:
         reason = f'{function}: parsing "{text}": invalid syntax'
         return FlagError(f'invalid argument "{text}" for "{self._names}" flag: {reason}')
@@ -134,6 +139,44 @@ class Options:
         raise AttributeError(f"the command has no flag --{name.replace('_', '-')}")
 
 
+class OptionalFlags:
+    """A typed view of any command's options, for code that several share. A flag that it lacks has the value below."""
+
+    all: bool | None = None
+    allow_missing_template_keys: bool = True
+    append_hash: bool = False
+    as_user_extra: Sequence[str] = ()
+    chunk_size: int = 0
+    detach_keys: str = ""
+    dry_run: str | None = None
+    field_selector: str = ""
+    filename: Sequence[str] = ()
+    from_env_file: Sequence[str] = ()
+    from_literal: Sequence[str] = ()
+    kustomize: str = ""
+    local: bool = False
+    match_server_version: bool = False
+    no_headers: bool = False
+    node_port: int = 0
+    otlp_endpoint: str = ""
+    otlp_protocol: str = ""
+    output: str = ""
+    pod_running_timeout: float = 0
+    record: bool = False
+    recursive: bool = False
+    show_managed_fields: bool = False
+    subresource: str | None = None
+    template: str | None = None
+
+    def __init__(self, options: object) -> None:
+        self._options = options
+
+    if not TYPE_CHECKING:  # mypy would accept any name
+
+        def __getattribute__(self, name):
+            return getattr(super().__getattribute__("_options"), name, getattr(OptionalFlags, name))
+
+
 def flags_of(lines: str) -> list[Flag]:
     """Parse flag declarations from the command table, one per line."""
     flags = []
@@ -154,9 +197,8 @@ def parse(flags: list[Flag], arguments: list[str]) -> Options:
     options.shadowed = {declared.name for declared in flags if names[declared.name] is not declared}
 
     def set_flag(flag: Flag, text: str) -> None:
-        options.given.add(flag.name)
         options.typed.append((flag.name, text))
-        setattr(options, flag.attribute, flag.read(text, getattr(options, flag.attribute)))
+        flag.assign(options, text)
 
     rest = iter(arguments)
     for word in rest:
