@@ -355,7 +355,9 @@ async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int
     if "server" in options.given:  # the name belonged to the former server
         cluster.pop("tls-server-name", None)
     cluster |= _given(options, server=options.server, tls_server_name=options.tls_server_name)
-    cluster |= _given(options, insecure_skip_tls_verify=options.insecure_skip_tls_verify, proxy_url=options.proxy_url)
+    cluster |= _given(options, insecure_skip_tls_verify=options.insecure_skip_tls_verify)
+    if "proxy-url" in options.given:
+        cluster["proxy-url"] = options.proxy_url
     _set_file(options, cluster, "certificate-authority", options.certificate_authority)
     # The two contradict each other, so setting one clears the other.
     if "insecure-skip-tls-verify" in options.given and options.insecure_skip_tls_verify:

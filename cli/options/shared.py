@@ -73,13 +73,12 @@ class OutputFlags(GlobalOptions, Protocol):
     output: str
 
 
-class PrintFlags(GlobalOptions, Protocol):
+class PrintFlags(OutputFlags, Protocol):
     """``-o`` and the flags that adjust its formats."""
 
     allow_missing_template_keys: bool
     show_managed_fields: bool
     template: str
-    output: str
 
 
 class DryRunFlags(GlobalOptions, Protocol):
@@ -88,18 +87,13 @@ class DryRunFlags(GlobalOptions, Protocol):
     dry_run: str
 
 
-class WriteFlags(GlobalOptions, Protocol):
+class WriteFlags(DryRunFlags, OutputFlags, Protocol):
     """The flags needed to write an object and print the result."""
 
-    dry_run: str
-    output: str
 
-
-class GeneratorFlags(GlobalOptions, Protocol):
+class GeneratorFlags(WriteFlags, Protocol):
     """The flags needed to create a generated object and print it."""
 
-    dry_run: str
-    output: str
     save_config: bool
 
 
@@ -113,12 +107,11 @@ class DeleteFlags(GlobalOptions, Protocol):
     wait: bool
 
 
-class PruneFlags(GlobalOptions, Protocol):
+class PruneFlags(SelectorFlags, Protocol):
     """The pruning flags of ``apply`` and ``diff``."""
 
     prune: bool
     prune_allowlist: list[str]
-    selector: str
 
 
 class RawFlags(GlobalOptions, Protocol):
@@ -128,10 +121,9 @@ class RawFlags(GlobalOptions, Protocol):
     raw: str
 
 
-class EditorFlags(GlobalOptions, Protocol):
+class EditorFlags(OutputFlags, Protocol):
     """The flags of the commands that open an editor."""
 
-    output: str
     windows_line_endings: bool
 
 
@@ -144,21 +136,16 @@ class AttachFlags(GlobalOptions, Protocol):
     tty: bool
 
 
-class CordonFlags(GlobalOptions, Protocol):
+class CordonFlags(DryRunFlags, SelectorFlags, Protocol):
     """The flags that ``cordon``, ``uncordon`` and ``drain`` share."""
 
-    dry_run: str
-    selector: str
 
-
-class MetadataFlags(GlobalOptions, Protocol):
+class MetadataFlags(WriteFlags, Protocol):
     """The flags that ``label`` and ``annotate`` share."""
 
-    dry_run: str
     filename: list[str]
     kustomize: str
     local: bool
-    output: str
     overwrite: bool
     resource_version: str
     list: bool
@@ -172,10 +159,9 @@ class RolloutFlags(GlobalOptions, Protocol):
     kustomize: str
 
 
-class TopFlags(GlobalOptions, Protocol):
+class TopFlags(SelectorFlags, Protocol):
     """The flags that the ``top`` subcommands share."""
 
-    selector: str
     sort_by: str
 
 

@@ -15,6 +15,7 @@ CHOSEN = (
     "tests/cli/local",
     "tests/cli/printers",
     "tests/cli/resource",
+    "tests/cli/util",
     "tests/cluster/certs/test_certificates.py",
     "tests/componentbase/test_flags.py",
     "tests/controllers/certificates",
