@@ -6,5 +6,5 @@
 - :mod:`cli.resource` turns arguments and files into objects, and writes them
 - :mod:`cli.printers` and :mod:`cli.describers` format the output
 - :mod:`cli.generators` and :mod:`cli.kustomize` build manifests
-- :mod:`cli.util` has the flag parser and the session
+- :mod:`cli.util` has the session and discovery, and :mod:`cli.flags` the flag parser
 """

@@ -111,6 +111,5 @@ def _run_expanded(name: str, arguments: list[str], preference: dict[str, Any], e
 
 def load(command: Command) -> Any:
     """Import the command's module and return its function."""
-    module, _, function = command.function.partition(":")
-    name = module if module.startswith("minik8s.") else f"minik8s.cli.{module}"
-    return getattr(import_module(name), function)
+    module, _, function = command.location.partition(":")
+    return getattr(import_module(module), function)

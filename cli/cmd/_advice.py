@@ -5,7 +5,7 @@ import shlex
 from dataclasses import replace
 from typing import TypeVar
 
-from minik8s.cli.local.lookup import home_of
+from minik8s.cli._localcluster.lookup import home_of
 from minik8s.cli.util.session import Session
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import selection

@@ -15,7 +15,6 @@ from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_until_gone
 from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json, with_last_applied
 from minik8s.cli.resource.recorder import recorded
-from minik8s.cli.root import run
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session
 from minik8s.componentbase.formats import jsontext
@@ -27,11 +26,6 @@ if TYPE_CHECKING:
 
 #: Another client may write between our read and our patch. kubectl makes as many attempts.
 _ATTEMPTS = 6
-
-
-def main(arguments: list[str]) -> int:
-    """Run ``mk8s apply`` with these arguments on behalf of another command, and return its exit code."""
-    return run("apply", arguments, uses_kuberc=False)
 
 
 async def apply(session: Session, options: ApplyOptions) -> int:

@@ -6,8 +6,8 @@ import textwrap
 
 from minik8s.cli.cmd.plugin import exec_plugin
 from minik8s.cli.flags import Flag, FlagError, flags_of, parse
-from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, subcommands_of
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cli.util.errors import program_name
 
 _GLOBAL = 'Run "mk8s options" to see the flags that all API commands share.'

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
+from minik8s.cli._localcluster import componentstates
 from minik8s.cli.cmd import _advice
-from minik8s.cli.local import componentstates
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session, concurrent, pretty_json

@@ -18,9 +18,9 @@ from typing import Any, NamedTuple, cast
 import orjson
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
+from minik8s.cli._localcluster import componentstates
 from minik8s.cli.dashboard import _creating, _describing, _draining, _forwarding, _rollback, _secrets, _steps, editing
 from minik8s.cli.dashboard.processes import LocalProcesses
-from minik8s.cli.local import componentstates
 from minik8s.cli.printers import tracerows
 from minik8s.cli.printers.milestones import pod_histories
 from minik8s.cli.util.errors import CliError

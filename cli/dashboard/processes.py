@@ -7,7 +7,7 @@ user whom RBAC allows to see the store's members, and they are still shown while
 import asyncio
 from typing import Any
 
-from minik8s.cli.local.lookup import home_of
+from minik8s.cli._localcluster.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 from minik8s.cluster import ClusterError

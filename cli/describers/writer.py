@@ -9,8 +9,8 @@ from typing import Any
 
 from minik8s.apimachinery.duration import human
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.resource.last_applied import LAST_APPLIED
+from minik8s.cli.util.terminal import escaped
 
 
 def parse_time(text: str | None) -> datetime | None:

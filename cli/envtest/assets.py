@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import faultflags
-from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk, home
 from minik8s.componentbase.host import statefile, system

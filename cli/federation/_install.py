@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.cli._localcluster.lookup import home_of
 from minik8s.cli.federation._crds import DEFINITIONS
-from minik8s.cli.local.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
-from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.resource import builder
 from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, concurrent
+from minik8s.cli.util.terminal import escaped
 from minik8s.componentbase.auth.kubeconfig import ConfigError
 from minik8s.kubeclient.federation import GROUP, load_member_config, members
 from minik8s.kubeclient.rest import ApiError

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.federation import _access, _adopt, _bindings, _install, local
-from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent, one_name
+from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.componentbase import wait
 from minik8s.componentbase.auth.kubeconfig import Config, NoKubeconfig

@@ -6,8 +6,8 @@ import json
 import time
 
 from minik8s.cli.federation import _install
-from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, print_error
+from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.planning.federation import MARKER
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.federation import _bindings
-from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.resource import builder
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session
+from minik8s.cli.util.terminal import escaped
 from minik8s.componentbase import wait
 from minik8s.kubeclient.federation import API_VERSION, members
 

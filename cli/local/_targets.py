@@ -1,4 +1,4 @@
-"""Resolves the cluster and the components of a command that acts on their processes or files."""
+"""Resolves the cluster and the components of a command that acts on their processes."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import os
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from minik8s.cli._localcluster import lookup
 from minik8s.cli.local import sudo
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
@@ -16,34 +17,17 @@ from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import FaultOptions
-    from minik8s.cli.options.shared import ClusterNameFlags
-
-#: The global flags that select an API server, and those that select a user of it.
-SERVER_FLAGS = {"kubeconfig", "context", "cluster", "server"}
-_IDENTITY_FLAGS = {"as", "as-group", "as-uid", "client-certificate", "token", "user", "username"}
-
-
-def cluster_name(options: ClusterNameFlags) -> str | None:
-    """Return the cluster's name, if any, for a command that acts on its processes or files and not through its API.
-
-    Raises UsageError for two different names, and for an identity, whose permissions would not limit the command.
-    """
-    if identity_flags := sorted((options.given - options.shadowed) & _IDENTITY_FLAGS):
-        raise UsageError(f"--{identity_flags[0]} does not apply: this command does not go through the API server")
-    if options.name and options.cluster_name not in ("", options.name):
-        raise UsageError("--name and --cluster-name select different clusters")
-    return options.name or options.cluster_name or None
 
 
 @contextlib.contextmanager
 def running_cluster(options: FaultOptions) -> Iterator[Home]:
     """Yield the running cluster that the options select, and turn a ClusterError in the block into a CliError."""
     # Ignoring one of these would break the local cluster when the user meant another.
-    if remote_flags := sorted(options.given & SERVER_FLAGS):
+    if remote_flags := sorted(options.given & lookup.SERVER_FLAGS):
         raise UsageError(
             f"--{remote_flags[0]} does not apply: this command acts on a cluster of this machine, chosen by --name"
         )
-    named = cluster_name(options)
+    named = lookup.cluster_name(options)
     try:
         home = Home(selection.cluster(named))
         if home.name != selection.COMPOSE and not (os.path.exists(home.spec_file) and faults.is_running(home)):

@@ -10,7 +10,7 @@ import textwrap
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import _clusterprobe, _setup, sudo
-from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless

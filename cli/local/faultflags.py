@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from minik8s.cli.local.arguments import Reader
     from minik8s.cli.options.commands import FaultFlags
+    from minik8s.cli.util.arguments import Reader
 
 WATCH_KINDS = ("delay", "close", "expire")
 ALL_KINDS = (*WATCH_KINDS, "stale", "conflict", "throttle", "timeout")

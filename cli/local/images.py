@@ -6,7 +6,7 @@ import os
 import shlex
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local import _targets, lookup
+from minik8s.cli._localcluster import lookup
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.nodes import images
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
 def _home(session: Session, options: ClusterNameFlags) -> Home:
     """Return the local cluster that the flags select. Raises CliError if they name another, or two."""
-    named = _targets.cluster_name(options)
-    if options.given.isdisjoint(_targets.SERVER_FLAGS):
+    named = lookup.cluster_name(options)
+    if options.given.isdisjoint(lookup.SERVER_FLAGS):
         return Home(selection.cluster(named))
     home = lookup.home_of(session.config)
     if home is None or options.server:

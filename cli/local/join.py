@@ -10,8 +10,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import joined_node
-from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import print_columns
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import orjson
 
 from minik8s.cli.local import hollow, joined_node, sudo, up_config
-from minik8s.cli.local.arguments import Reader, parser_for
-from minik8s.cli.printers.terminal import aligned, escaped
+from minik8s.cli.root import run
+from minik8s.cli.util.arguments import Reader, parser_for
+from minik8s.cli.util.terminal import aligned, escaped
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking.gateway import ingress_url
@@ -49,9 +50,9 @@ def up(argv: list[str]) -> int:
     except BrokenPipeError:
         raise
     except Exception as error:
-        from minik8s.cli.local import _apparmor
+        from minik8s.cli.local import apparmor
 
-        _apparmor.offer_profile(error)
+        apparmor.offer_profile(error)
         return report(error)
 
 
@@ -209,11 +210,10 @@ def deadline_of(options: ClusterFlags) -> float | None:
 
 def apply_and_wait(options: ClusterFlags, result: Result, progress: Progress, deadline: float | None) -> int:
     """Apply the manifests of ``-f``, wait for their workloads unless ``--no-wait``, and return the exit code."""
-    from minik8s.cli.cmd import apply
     from minik8s.cli.kustomize import apply_arguments
 
     for words in apply_arguments(options.filename):
-        if code := apply.main([*words, "--kubeconfig", str(result.home.own_kubeconfig)]):
+        if code := run("apply", [*words, "--kubeconfig", str(result.home.own_kubeconfig)], uses_kuberc=False):
             return code
     if options.wait:
         from minik8s.cli.local import readiness  # it brings the diagnosis, which loads while the pods start

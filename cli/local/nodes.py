@@ -8,8 +8,8 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.root import run
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.up import add_node
 from minik8s.cluster.operations.nodes import membership, nodecopy

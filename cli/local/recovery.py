@@ -9,8 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import interrupt, report
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import lockouts

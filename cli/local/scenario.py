@@ -8,9 +8,9 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
+from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.progress import Progress
 from minik8s.scenario import ScenarioError, loader, report
 from minik8s.scenario.engine import Run

@@ -6,7 +6,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.recovery import repair, snapshots
 from minik8s.cluster.progress import Progress

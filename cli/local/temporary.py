@@ -12,9 +12,9 @@ import subprocess
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local import _apparmor, faultflags, lifecycle, up_config
-from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.local import apparmor, faultflags, lifecycle, up_config
 from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, report, up_options
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster.operations import apifaults
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import Result
@@ -54,7 +54,7 @@ def main(argv: list[str]) -> int:
     try:
         return _with_cluster(options, command, argv[:dash])
     except Exception as error:
-        _apparmor.offer_profile(error)
+        apparmor.offer_profile(error)
         return report(error)
 
 

@@ -7,8 +7,8 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.release import BUILD
-from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.local.lifecycle import interrupt, update_hub
+from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.upgrade import upgrade
 from minik8s.cluster.progress import Progress

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.printers.terminal import escaped
+from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
 from minik8s.componentbase.wait import AsyncAttempts

@@ -81,8 +81,7 @@ def _option_types() -> dict[str, dict[str, type]]:
     by_name: dict[str, dict[str, type]] = {GlobalOptions.__name__: {}}
     for command in COMMANDS.values():
         if command.function and not command.takes_argv:
-            function = pkgutil.resolve_name(f"minik8s.cli.{command.function}")
-            name = inspect.signature(function).parameters["options"].annotation
+            name = inspect.signature(pkgutil.resolve_name(command.location)).parameters["options"].annotation
             attributes = _attributes(command.flags) | _DERIVED.get(command.name, {})
             if by_name.setdefault(name, attributes) != attributes:
                 raise TypeError(f"'{command.name}' has other flags than {name}: give its options a type of their own")

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import OptionalFlags
-from minik8s.cli.printers.terminal import aligned, escaped
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import pretty_json
+from minik8s.cli.util.terminal import aligned, escaped
 from minik8s.componentbase.formats import reader
 
 if TYPE_CHECKING:

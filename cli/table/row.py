@@ -14,7 +14,7 @@ class Command(NamedTuple):
 
     A command that kubectl's rules do not bind has a ``description``, which opens its help, and may have an
     ``argument``, which is declared like a flag without the dashes. Its function is an ``(arguments) -> exit code``
-    and calls :func:`cli.local.arguments.parser_for`.
+    and calls :func:`cli.util.arguments.parser_for`.
     """
 
     name: str
@@ -26,6 +26,11 @@ class Command(NamedTuple):
     flag_error_code: int = 1
     description: str = ""
     argument: str = ""
+
+    @property
+    def location(self) -> str:
+        """``function`` with its module's full name, which a command of a package above the CLI gives itself."""
+        return self.function if self.function.startswith("minik8s.") else f"minik8s.cli.{self.function}"
 
     @property
     def takes_argv(self) -> bool:

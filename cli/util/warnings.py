@@ -2,8 +2,8 @@
 
 import re
 
-from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import print_error
+from minik8s.cli.util.terminal import escaped
 
 
 def print_warnings(printed: set[str], header: str) -> None:

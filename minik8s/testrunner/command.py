@@ -16,7 +16,7 @@ from pathlib import Path
 
 from minik8s import checkout
 from minik8s.checkout import ROOT
-from minik8s.cli.local.arguments import parser_for
+from minik8s.cli.util.arguments import parser_for
 from minik8s.testrunner import _coverage, prerequisites
 
 CHECKS = (

@@ -10,9 +10,9 @@ import pytest
 
 from minik8s.cli import root
 from minik8s.cli.flags import OptionalFlags, Options, flags_of
-from minik8s.cli.local.arguments import parser_for
 from minik8s.cli.options import commands, shared
 from minik8s.cli.table import COMMANDS, CONNECTION
+from minik8s.cli.util.arguments import parser_for
 
 
 def declared_flags(protocol):

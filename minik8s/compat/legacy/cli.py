@@ -17,8 +17,10 @@ from minik8s.cli.kustomize import generators, nodes, ordering, references, spec,
 from minik8s.cli.kustomize.config import DEFAULT
 from minik8s.cli.kustomize.fieldspecs import FieldSpec, update
 from minik8s.cli.kustomize.resources import Resource, ResourceId
-from minik8s.cli.local import arguments, hollow, lifecycle
+from minik8s.cli.local import hollow, lifecycle
+from minik8s.cli.root import run
 from minik8s.cli.table.cluster import CLUSTER
+from minik8s.cli.util import arguments
 from minik8s.cli.util.clientconfig import _identity_flags
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.formats.reader import Document
@@ -133,3 +135,8 @@ def parse_up(parser: arguments.Parser, argv: list[str]) -> argparse.Namespace:
 def add_hollow_flags(parser: argparse.ArgumentParser) -> None:
     lines = [line for line in CLUSTER.splitlines() if line.lstrip().startswith("--hollow-")]
     arguments.add_flags(parser, "\n".join(lines), hollow.READERS)
+
+
+def apply_main(arguments: list[str]) -> int:
+    """Run ``mk8s apply`` with these arguments on behalf of another command, and return its exit code."""
+    return run("apply", arguments, uses_kuberc=False)

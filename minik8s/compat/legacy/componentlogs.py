@@ -1,9 +1,9 @@
-"""The functions of ``cli.local.componentlogs`` from when every component's log was a file."""
+"""The functions of ``cli._localcluster.componentlogs`` from when every component's log was a file."""
 
 from pathlib import Path
 from typing import Any
 
-from minik8s.cli.local import componentlogs
+from minik8s.cli._localcluster import componentlogs
 from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers._supervisor import logfile

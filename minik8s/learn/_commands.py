@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import minik8s
-from minik8s.cli.local import _apparmor, sudo
-from minik8s.cli.printers.terminal import escaped
+from minik8s.cli.local import apparmor, sudo
 from minik8s.cli.util.errors import CliError, UsageError, print_error
+from minik8s.cli.util.terminal import escaped
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.learn import CourseError, Verdict, build, grading, watching
@@ -194,7 +194,7 @@ def _course(options: GlobalOptions, *, max_words: int = 0, provider: str = "") -
     try:
         yield Course(provider=provider)
     except (CourseError, ClusterError) as error:
-        _apparmor.offer_profile(error)
+        apparmor.offer_profile(error)
         raise CliError(str(error)) from None
     finally:
         signal.signal(signal.SIGTERM, handler)

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local.lookup import home_of
+from minik8s.cli._localcluster.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.cluster import ClusterError

@@ -2,7 +2,7 @@
 
 import re
 
-from minik8s.cli.local.lookup import home_of
+from minik8s.cli._localcluster.lookup import home_of
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.operations.health import lockouts, stalecode
