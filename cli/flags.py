@@ -167,6 +167,21 @@ class OptionalFlags:
     show_managed_fields: bool = False
     subresource: str | None = None
     template: str | None = None
+    # Of ``up``: the options that a caller built for an earlier release lack these.
+    container_runtime_endpoint: str | None = None
+    hollow_cpu_usage: str | None = None
+    hollow_crash_rate: str | None = None
+    hollow_memory_usage: str | None = None
+    hollow_nodes: int | None = None
+    hollow_start_time: str | None = None
+    hollow_taint: str | None = None
+    kubernetes_version: str | None = None
+    layout: str | None = None
+    provider: str | None = None
+    publish_services: bool | None = None
+    service_cidr: str | None = None
+    subnet: str | None = None
+    upstream: Sequence[str] = ()
 
     def __init__(self, options: object) -> None:
         self._options = options

@@ -3,12 +3,15 @@
 import argparse
 from collections.abc import Callable
 
-_NAMES = ("start-time", "crash-rate", "cpu-usage", "memory-usage", "taint")
+from minik8s.cli.flags import OptionalFlags
 
 
 def given(options: object) -> dict[str, str]:
     """Return the flags that were given, other than the number of nodes, by their names without the prefix."""
-    values = {name: getattr(options, f"hollow_{name.replace('-', '_')}", None) for name in _NAMES}
+    flags = OptionalFlags(options)
+    values = {"start-time": flags.hollow_start_time, "crash-rate": flags.hollow_crash_rate}
+    values |= {"cpu-usage": flags.hollow_cpu_usage, "memory-usage": flags.hollow_memory_usage}
+    values |= {"taint": flags.hollow_taint}
     return {name: value for name, value in values.items() if value}
 
 

@@ -11,6 +11,7 @@ import shlex
 import sys
 from typing import TYPE_CHECKING
 
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.local import hollow, up_config
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
@@ -30,14 +31,6 @@ if TYPE_CHECKING:
 _JOINED_TIMEOUT = 300.0
 #: Seconds that the drain of a leaving machine may take, beyond ``--grace-period``.
 _DRAIN_TIMEOUT = 60
-_SHAPE_OPTIONS = (
-    "hollow_nodes",
-    "container_runtime_endpoint",
-    "layout",
-    "kubernetes_version",
-    "subnet",
-    "service_cidr",
-)
 
 
 def has_joined(home: Home) -> bool:
@@ -64,9 +57,11 @@ def up(options: UpFlags, progress: Progress) -> int:
     """Resume the joined node. Flags that add nodes or processes are rejected."""
     values = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
     switches = (options.filename, options.listen, options.merge_kubeconfig, up_config.upstream(options))
-    shapes_cluster = hollow.given(options) or any(getattr(options, name, None) is not None for name in _SHAPE_OPTIONS)
-    wants_compose = getattr(options, "provider", None) == "compose"
-    if any(value is not None for value in values) or any(switches) or shapes_cluster or wants_compose:
+    flags = OptionalFlags(options)
+    nodes = (flags.hollow_nodes, flags.container_runtime_endpoint, flags.layout, flags.kubernetes_version)
+    shapes_cluster = any(value is not None for value in (*values, *nodes, flags.subnet, flags.service_cidr))
+    wants_compose = flags.provider == "compose"
+    if hollow.given(options) or any(switches) or shapes_cluster or wants_compose:
         raise ClusterError(
             "this machine is a node of a cluster on another one: up resumes it, and takes only --boot, "
             "or on a control plane --config and --listen"

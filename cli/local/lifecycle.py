@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import orjson
 
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.local import hollow, joined_node, sudo, up_config
 from minik8s.cli.root import run
 from minik8s.cli.util.arguments import Reader, parser_for
@@ -99,27 +100,28 @@ def up_options(options: ClusterFlags) -> UpOptions:
     etcd = options.etcd
     settings: Settings = {}
     if isinstance(etcd, str):
-        files = {f"etcd_{kind}file": getattr(options, f"etcd_{kind}file") for kind in ("ca", "cert", "key")}
-        paths = {flag: os.path.abspath(file) for flag, file in files.items() if file}
+        files = {"ca": options.etcd_cafile, "cert": options.etcd_certfile, "key": options.etcd_keyfile}
+        paths = {f"etcd_{kind}file": os.path.abspath(file) for kind, file in files.items() if file}
         settings["store-elsewhere"] = {"etcd_servers": etcd, **paths}
         etcd = 0
     if behavior := hollow.given(options):
         settings["hollow"] = behavior
     shape = (options.nodes, etcd, options.apiservers, options.runtime, options.api_port)
+    flags = OptionalFlags(options)
     return UpOptions(
         options.name,
         *shape,
         options.timeout or None,
         settings=settings,
         endpoint=options.container_runtime_endpoint,
-        hollow_nodes=getattr(options, "hollow_nodes", None),
+        hollow_nodes=flags.hollow_nodes,
         upstream=up_config.upstream(options),
-        provider=getattr(options, "provider", None),
-        layout=getattr(options, "layout", None),
-        kubernetes_version=getattr(options, "kubernetes_version", None),
-        subnet=getattr(options, "subnet", None),
-        service_cidr=getattr(options, "service_cidr", None),
-        dry_run=getattr(options, "dry_run", False),
+        provider=flags.provider,
+        layout=flags.layout,
+        kubernetes_version=flags.kubernetes_version,
+        subnet=flags.subnet,
+        service_cidr=flags.service_cidr,
+        dry_run=bool(flags.dry_run),
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from minik8s.cli.flags import OptionalFlags
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.planning.config.upstreamflag import parse
 from minik8s.cluster.state import selection
@@ -33,7 +34,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     if options.config is not None:
         from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 
-        configured = ClusterConfigFile(options.config, upstream(options), getattr(options, "kubernetes_version", None))
+        configured = ClusterConfigFile(options.config, upstream(options), OptionalFlags(options).kubernetes_version)
         if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]
@@ -45,7 +46,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         from minik8s.cluster.planning import listen
 
         settings["hosts"] = listen.names(options.listen)
-    if (is_published := getattr(options, "publish_services", None)) is not None:
+    if (is_published := OptionalFlags(options).publish_services) is not None:
         settings["publish-services"] = is_published
     if is_published:
         settings["machines"] = True  # the host agent writes the rules
@@ -62,15 +63,14 @@ def changes_cluster_settings(options: ClusterFlags) -> bool:
     is_url = isinstance(options.etcd, str)
     shape = (options.nodes, None if is_url else options.etcd, options.apiservers, options.runtime, options.api_port)
     shapes_machine = any(value is not None for value in shape) or bool(upstream(options))
-    sets_publishing = getattr(options, "publish_services", None) is not None
+    sets_publishing = OptionalFlags(options).publish_services is not None
     return bool(options.config or options.listen or is_url or sets_publishing) and not shapes_machine
 
 
 def upstream(options: ClusterFlags) -> dict[str, str]:
     """Return the binaries that ``--upstream`` names, by component. Raises ClusterError."""
-    if not (arguments := getattr(options, "upstream", None)):
-        return {}
-    return parse(arguments)
+    arguments = OptionalFlags(options).upstream
+    return parse(list(arguments)) if arguments else {}
 
 
 def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
