@@ -106,7 +106,7 @@ def test_programs_are_run_in_one_way():
         ("a, b = f()", 0),
         ("a = (1, 2) if b else ()", 0),
         ("from minik8s.cli.util import _warnings", 1),
-        ("from minik8s.cli.flags import _seconds", 1),
+        ("from minik8s.cli.util.flags import _seconds", 1),
         ("from minik8s.cli import _kind", 0),
         ("from minik8s.cli.cmd.get import _helper", 0),
         ("from minik8s.cluster.__main__ import main", 0),

@@ -104,7 +104,7 @@ def main() -> None:
     }
     for name in sorted(names):
         is_private = re.search(r"(^|\.)_[a-z]", name)
-        if not is_private and not re.match(r"(tests|examples|benchmarks|setup|__\w+__|compat)\b|.*_pb2$", name):
+        if not is_private and not re.match(r"(tests|docs|examples|benchmarks|setup|__\w+__|compat)\b|.*_pb2$", name):
             print(f"[{name}]", *dict.fromkeys(describe(importlib.import_module(f"minik8s.{name}"))), sep="\n")
     for command in importlib.import_module("minik8s.cli.table").COMMANDS:
         print(f"command {command}", *sorted(command_flags(command)))
