@@ -11,7 +11,7 @@ import orjson
 from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.poddefaults import default_pod
+from minik8s.apimachinery.poddefaults import default_pod, default_pod_level_resources
 from minik8s.apimachinery.podresources import qos_class
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_yaml
@@ -84,6 +84,7 @@ def _static_pod(value: Object, source: str, location: str, node: str, now: str) 
         "spec": {**spec, "nodeName": node},
     }
     default_pod(pod)
+    default_pod_level_resources(pod["spec"])
     tolerations = pod["spec"].get("tolerations") or []
     if source == "file" and _TOLERATE_NO_EXECUTE not in tolerations:
         pod["spec"]["tolerations"] = [*tolerations, _TOLERATE_NO_EXECUTE]

@@ -193,6 +193,7 @@ class NodeRegistration:
             "daemonEndpoints": {"kubeletEndpoint": {"Port": options.port}},
             "nodeInfo": status.node_info(self._machine, self._version),
             "features": status.features(self._version, self._state.features),
+            "declaredFeatures": list(status.DECLARED_FEATURES),
             "runtimeHandlers": status.runtime_handlers(self._state.features),
             "images": status.images(await self._recent_images()),
         }

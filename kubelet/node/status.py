@@ -17,6 +17,8 @@ from minik8s.kubelet.node.machine import MachineInfo
 
 _RESERVED_MEMORY = 100 << 20  # upstream's hard eviction threshold, which is not allocatable
 _MAX_IMAGES = 50
+#: Upstream's scheduler and API server allow these features only on nodes that declare them. Sorted, as they require.
+DECLARED_FEATURES = ("InPlacePodVerticalScalingInitContainers", "RestartAllContainersOnContainerExits")
 
 # condition type -> (reason, message) when there is pressure, and when there is none
 _PRESSURES = {
@@ -164,6 +166,7 @@ def changed(old: ReadOnlyObject, new: ReadOnlyObject) -> bool:
 
     def comparable(status: ReadOnlyObject) -> ReadOnlyObject:
         fields = _without_empty(status)
+        fields.pop("declaredFeatures", None)  # it is constant, and API servers before v1.36 drop it
         for key in ("capacity", "allocatable"):
             fields[key] = {name: quantity.milli(amount) for name, amount in fields.get(key, {}).items()}
         conditions = [{k: v for k, v in c.items() if k != "lastHeartbeatTime"} for c in status.get("conditions") or []]

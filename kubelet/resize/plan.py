@@ -18,8 +18,8 @@ Resources = dict[str, v1.ResourceRequirements]  # by the container's name
 
 
 def resizable(pod: v1.Pod) -> list[v1.Container]:
-    """Return the containers that can be resized: regular containers and sidecars."""
-    return [*filter(spec.is_sidecar, spec.init_containers(pod)), *spec.containers(pod)]
+    """Return the containers that can be resized: all but ephemeral ones."""
+    return [*spec.init_containers(pod), *spec.containers(pod)]
 
 
 def resources_of(pod: v1.Pod) -> Resources:
@@ -52,7 +52,7 @@ def with_resources(pod: v1.Pod, resources: Resources) -> v1.Pod:
 
     new: v1.PodSpec = {**pod["spec"], "containers": [replaced(container) for container in spec.containers(pod)]}
     if spec.init_containers(pod):
-        new["initContainers"] = [replaced(c) if spec.is_sidecar(c) else c for c in spec.init_containers(pod)]
+        new["initContainers"] = [replaced(container) for container in spec.init_containers(pod)]
     return {**pod, "spec": new}
 
 
@@ -91,10 +91,7 @@ def update_status(
     ``pending`` is ``(reason, message)`` for PodResizePending, or None.
     ``error`` is the runtime's error in applying the resize, or "".
     """
-    allocated = {
-        container["name"]: container.get("resources") or {}
-        for container in (*spec.init_containers(pod), *spec.containers(pod))
-    }
+    allocated = resources_of(pod)
     in_progress = False
     for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         name = entry["name"]

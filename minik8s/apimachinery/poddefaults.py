@@ -39,21 +39,37 @@ def default_pod(pod: Object) -> None:
             if spec.get("hostNetwork"):
                 for port in container.get("ports") or ():
                     port.setdefault("hostPort", port.get("containerPort", 0))
-    if pod_level := spec.get("resources"):
-        _default_pod_level_requests(pod_level, spec)
     spec.setdefault("enableServiceLinks", True)
     if spec.get("terminationGracePeriodSeconds", 0) < 0:
         spec["terminationGracePeriodSeconds"] = 1
 
 
-def _default_pod_level_requests(pod_level: Object, spec: Object) -> None:
-    """Default missing pod-level requests to the sum of the containers' requests, else to the pod-level limits."""
-    limits = pod_level.get("limits") or {}
+def default_pod_level_resources(spec: Object) -> None:
+    """Complete a new pod's ``spec.resources`` from its containers. Call after admission, which may add containers.
+
+    A request defaults to the containers' sum, else to the limit. A limit defaults to the containers' sum if each has
+    one, but to at least the request. Huge pages need a limit in only one container.
+    """
+    pod_level = spec.get("resources") or {}
+    limits = dict(pod_level.get("limits") or {})
     requests = pod_level.get("requests") or {}
-    if limits or requests:
-        container_requests = podresources.of_containers(spec, "requests")
-        by_containers = {name: str(amount) for name, amount in container_requests.items() if name in ("cpu", "memory")}
-        pod_level["requests"] = {**limits, **by_containers, **requests}
+    if not (limits or requests):
+        return
+    container_limits = podresources.of_containers(spec, "limits")
+    for name, amount in container_limits.items():
+        if name.startswith("hugepages-") and name not in requests:
+            limits.setdefault(name, str(amount))
+    container_requests = podresources.of_containers(spec, "requests")
+    by_containers = {name: str(amount) for name, amount in container_requests.items() if name in ("cpu", "memory")}
+    pod_level["requests"] = {**limits, **by_containers, **requests}
+
+    limited_everywhere = container_limits.keys() & pod_level["requests"].keys()
+    for container in containers_of(spec):
+        limited_everywhere.intersection_update((container.get("resources") or {}).get("limits") or ())
+    for name in sorted(limited_everywhere):
+        limits.setdefault(name, str(max(container_limits[name], quantity.parse(pod_level["requests"][name]))))
+    if limits:
+        pod_level["limits"] = limits
 
 
 def default_pod_spec(spec: Object) -> None:

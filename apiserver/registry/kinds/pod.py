@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.apimachinery import duration, meta
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.poddefaults import default_pod
+from minik8s.apimachinery.poddefaults import default_pod, default_pod_level_resources
 from minik8s.apimachinery.podresources import qos_class
 from minik8s.apimachinery.table import Column
 from minik8s.apimachinery.validation import objectmeta
@@ -81,6 +81,7 @@ class PodStrategy(Strategy):
     def prepare_for_create(self, obj: Object) -> None:
         obj["metadata"]["generation"] = 1
         merge_label_keys(obj)
+        default_pod_level_resources(obj["spec"])
         obj["status"] = {"phase": "Pending", "qosClass": qos_class(obj["spec"])}
         if obj["spec"].get("schedulingGates"):
             obj["status"]["conditions"] = [
@@ -93,6 +94,11 @@ class PodStrategy(Strategy):
                     "message": "Scheduling is blocked due to non-empty scheduling gates",
                 }
             ]
+
+    def prepare_for_update(self, new: Object, old: Object) -> None:
+        if "resources" in old["spec"]:  # a client that predates the field drops it
+            new["spec"].setdefault("resources", old["spec"]["resources"])
+        super().prepare_for_update(new, old)
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)

@@ -5,7 +5,7 @@ not.
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.podresources import qos_class
+from minik8s.apimachinery.podresources import is_sidecar, qos_class
 from minik8s.apimachinery.validation import objectmeta
 from minik8s.apimachinery.validation.pod_annotations import MIRROR, validate_annotations_update
 from minik8s.apimachinery.validation.pod_rules import validate_pod
@@ -90,6 +90,8 @@ def keep_all_but_resources(new: Object, old: Object) -> None:
         sent_by_name = {c.get("name"): c for c in sent_spec.get(field) or ()}
         if spec.get(field):
             spec[field] = [_resized(c, sent_by_name.get(c.get("name"))) for c in spec[field]]
+    if sent_spec.get("resources"):
+        spec["resources"] = sent_spec["resources"]
     new["spec"] = spec
     new["status"] = old.get("status") or {}
     objectmeta.keep_for_status(new["metadata"], old["metadata"])
@@ -115,11 +117,13 @@ def validate_resize(new: Object, old: Object) -> list[FieldError]:
         field_errors.append(invalid_value("spec", (new.get("status") or {}).get("qosClass", ""), detail))
     if not _node_can_resize(old):
         field_errors.append(forbidden_field("spec", "Pod running on node without support for resize"))
+    if new["spec"].get("resources") != old["spec"].get("resources"):
+        detail = "pod-level resources cannot be resized in this cluster; resize the containers, or recreate the pod"
+        field_errors.append(forbidden_field("spec.resources", detail))
     for field in ("initContainers", "containers"):
         pairs = zip(new["spec"].get(field) or (), old["spec"].get(field) or (), strict=True)
         for i, (container, old_container) in enumerate(pairs):
-            if field == "containers" or container.get("restartPolicy") == "Always":
-                field_errors += _validate_container_resize(container, old_container, f"spec.{field}[{i}].resources")
+            field_errors += _validate_container_resize(container, old_container, f"spec.{field}[{i}].resources")
     return field_errors + _validate_only_cpu_and_memory_changed(new["spec"], old["spec"])
 
 
@@ -144,20 +148,21 @@ def _validate_container_resize(container: Object, old_container: Object, path: s
 
 
 def _validate_only_cpu_and_memory_changed(new: Object, old: Object) -> list[FieldError]:
-    """Validate that containers changed only in CPU and memory, and that init containers other than sidecars did not
-    change.
-    """
+    """Validate that containers changed only in CPU and memory, and that no init container would have to restart."""
     field_errors: list[FieldError] = []
     for container, old_container in zip(new["containers"], old["containers"], strict=True):
         if _without_cpu_and_memory(container) != _without_cpu_and_memory(old_container):
             field_errors.append(forbidden_field("spec", "only cpu and memory resources are mutable"))
-    for container, old_container in zip(new.get("initContainers") or (), old.get("initContainers") or (), strict=True):
-        if container.get("restartPolicy") == "Always":
-            if _without_cpu_and_memory(container) != _without_cpu_and_memory(old_container):
-                detail = "only cpu and memory resources for sidecar containers are mutable"
-                field_errors.append(forbidden_field("spec", detail))
-        elif container != old_container:
-            field_errors.append(forbidden_field("spec", "resources for non-sidecar init containers are immutable"))
+    pairs = zip(new.get("initContainers") or (), old.get("initContainers") or (), strict=True)
+    for i, (container, old_container) in enumerate(pairs):
+        path = f"spec.initContainers[{i}]"
+        if _without_cpu_and_memory(container) != _without_cpu_and_memory(old_container):
+            detail = "only cpu and memory resources for init or sidecar containers are mutable"
+            field_errors.append(forbidden_field(path, detail))
+        policies = {policy.get("restartPolicy") for policy in container.get("resizePolicy") or ()}
+        if container != old_container and "RestartContainer" in policies and not is_sidecar(container):
+            detail = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
+            field_errors.append(forbidden_field(path, detail))
     return field_errors
 
 

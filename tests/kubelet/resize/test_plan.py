@@ -16,11 +16,11 @@ def test_equal_quantities_in_different_notation_are_not_a_change() -> None:
     assert plan.with_resources(same, {"c": {"requests": {"cpu": "1000m"}}}) is same
 
 
-def test_sidecars_are_resizable_and_init_containers_are_not() -> None:
+def test_sidecars_and_init_containers_are_resizable() -> None:
     init = [container("s", restartPolicy="Always"), container("i")]
     resources = {"requests": {"cpu": "2"}}
     found = plan.with_resources(pod(asks("1"), init=init), {"c": resources, "s": resources, "i": resources})
-    assert [c.get("resources") for c in found["spec"]["initContainers"]] == [resources, None]
+    assert [c.get("resources") for c in found["spec"]["initContainers"]] == [resources, resources]
     assert found["spec"]["containers"][0]["resources"] == resources
 
 

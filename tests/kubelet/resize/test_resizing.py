@@ -53,6 +53,27 @@ async def test_running_container_is_resized_in_place(node: Node) -> None:
     assert (config.resources.cpu_shares, config.resources.memory_limit_in_bytes) == (307, 128 << 20)
 
 
+async def test_running_init_container_is_resized_in_place(node):
+    def has_cpu(amount):
+        def check(pod):
+            statuses = pod["status"].get("initContainerStatuses", ())
+            return any("running" in s["state"] and s["resources"]["requests"]["cpu"] == amount for s in statuses)
+
+        return check
+
+    await node.start()
+    await node.create("web", initContainers=[container("100m", name="init", image="busybox:1")])
+    await node.pod("web", "initializing", has_cpu("100m"))
+    patch = {"spec": {"initContainers": [container("300m", name="init")]}}
+    media = "application/strategic-merge-patch+json"
+    await node.pods.patch("web", patch, node.namespace, subresource="resize", content_type=media)
+    await node.pod("web", "resized", has_cpu("300m"))
+    (config,) = node.runtime.configs.values()
+    assert config.resources.cpu_shares == 307
+    status = (await node.api.resource("v1", "nodes").get(node.name))["status"]
+    assert "InPlacePodVerticalScalingInitContainers" in status["declaredFeatures"]
+
+
 async def test_memory_limit_is_lowered_in_place_but_not_below_the_usage(node):
     await node.start()
     await node.create("web", container("100m"))

@@ -105,6 +105,29 @@ def test_pod_level_requests_default_to_the_container_sum_or_the_pod_limit() -> N
     assert made == {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "200m", "memory": "1Gi"}}
 
 
+def test_pod_level_limits_default_only_where_every_container_has_one():
+    limits = {"a": {"cpu": "1", "memory": "1Gi", "hugepages-2Mi": "2Mi"}, "b": {"cpu": "1"}}
+    two = [{"name": name, "image": "i", "resources": {"limits": each}} for name, each in limits.items()]
+    for requests, cpu in (({"memory": "1Gi"}, "2"), ({"cpu": "3"}, "3")):
+        made = create(pod(containers=two, resources={"requests": requests}))
+        assert made["spec"]["resources"]["limits"] == {"cpu": cpu, "hugepages-2Mi": "2Mi"}
+
+
+def test_pod_level_resources_survive_an_update_that_omits_them_and_are_not_resized():
+    made = create(pod(resources={"limits": {"cpu": "1"}}))
+    assert update(made, spec__resources=None)["spec"] == made["spec"]
+    with pytest.raises(StatusError, match="pod-level resources cannot be resized"):
+        PodStrategy(POD).before_resize(changed(made, "spec/resources/limits/cpu", "2"), made)
+
+
+def test_init_container_that_would_restart_is_not_resized():
+    policy = [{"resourceName": "cpu", "restartPolicy": "RestartContainer"}]
+    init = {"name": "i", "image": "i", "resources": {"requests": {"cpu": "1"}}, "resizePolicy": policy}
+    made = create(pod(initContainers=[init]))
+    with pytest.raises(StatusError, match="RestartContainer cannot be resized"):
+        PodStrategy(POD).before_resize(changed(made, "spec/initContainers/0/resources/requests/cpu", "2"), made)
+
+
 def test_service_account_and_service_account_name_are_kept_in_sync() -> None:
     assert create(pod(serviceAccountName="robot"))["spec"]["serviceAccount"] == "robot"
     assert create(pod(serviceAccount="robot"))["spec"]["serviceAccountName"] == "robot"
