@@ -27,7 +27,6 @@ from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.stats.exposition import cadvisor, exposition, kubelet_metrics
 from minik8s.kubelet.stats.sample import NodeUsage, Sample
 
-_HEALTH = ("/healthz", "/livez", "/readyz")
 _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 
 
@@ -126,8 +125,7 @@ async def serve(shared: Shared, kubelets: Mapping[str, HollowKubelet], synced: C
 
     async def guarded(scope: Any, receive: Any, send: Any) -> None:
         try:
-            if scope["path"] not in _HEALTH:
-                await access.check(scope)
+            await access.check(scope)
         except Denied as denied:
             await PlainTextResponse(str(denied), denied.code)(scope, receive, send)
         else:

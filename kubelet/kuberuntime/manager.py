@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from collections.abc import Awaitable
 from dataclasses import replace
 from functools import partial
 
@@ -20,6 +21,7 @@ from minik8s.kubelet.kuberuntime.interruptible import Interruptible
 from minik8s.kubelet.kuberuntime.runtimeclass import RuntimeClasses
 from minik8s.kubelet.kuberuntime.starter import ContainerStarter
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
+from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes.results import ResultsManager
 
@@ -87,7 +89,9 @@ class KubeRuntimeManager:
             await asyncio.gather(*(self._stopper.kill(pod, kill) for kill in actions.kill))
         if not (actions.create_sandbox or actions.init or actions.containers or actions.ephemeral):
             return None
-        return await self._start(pod, actions, failed, interruptible)
+        starting = self._start(pod, actions, failed, interruptible)
+        creates_user_namespace = actions.create_sandbox and pod["spec"].get("hostUsers") is False
+        return await (_count_user_namespaced(starting) if creates_user_namespace else starting)
 
     async def _reset(self, pod: v1.Pod, containers: list[ContainerStatus]) -> None:
         """Kill containers without a grace period or preStop hook, as upstream does, and remove them in order."""
@@ -172,6 +176,20 @@ class KubeRuntimeManager:
         self._starter.forget(meta["uid"])
         if self._node.layout.on_disk:
             await remove_logs(self._node.layout.pod_logs(meta["namespace"], meta["name"], meta["uid"]))
+
+
+async def _count_user_namespaced(starting: Awaitable[float | None]) -> float | None:
+    """Await the start of a pod with a user namespace, and count it and its failure. Return its retry delay."""
+    metrics = operations()
+    metrics.user_namespaced_starts += 1
+    try:
+        retry_delay = await starting
+    except SandboxFailure:
+        metrics.user_namespaced_errors += 1
+        raise
+    if retry_delay is not None:
+        metrics.user_namespaced_errors += 1
+    return retry_delay
 
 
 def _host_network_hosts_file(pod: v1.Pod) -> str:

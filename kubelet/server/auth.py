@@ -9,6 +9,7 @@ import logging
 from collections.abc import Mapping
 from typing import Any
 
+from minik8s.componentbase.x509.certificate import CertificateError
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator, DelegatingAuthorizer
 from minik8s.kubeclient.delegatedauth import User as User
@@ -48,7 +49,9 @@ class AuthFilter:
         self._authorizer = DelegatingAuthorizer(client, _ALLOWED_SECONDS, _DENIED_SECONDS)
 
     async def check(self, scope: Mapping[str, Any]) -> None:
-        """Raise ``Denied`` unless the request in this ASGI scope is authenticated and authorized."""
+        """Raise ``Denied`` unless the request in this ASGI scope is authenticated and authorized, or is public."""
+        if _is_public(scope):
+            return
         user = await self._authenticator.authenticate(scope)
         if user is None:
             raise Denied(401, "Unauthorized")
@@ -67,6 +70,21 @@ class AuthFilter:
                 raise Denied(500, f"Authorization error ({attributes})") from None
         listed = " ".join(candidates)
         raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{listed}])\n")
+
+
+def _is_public(scope: Mapping[str, Any]) -> bool:
+    """Return whether a request is a health check that needs no review.
+
+    ``/healthz`` is reviewed if the caller presents credentials. Upstream's kubelet lacks the other two, which must
+    answer while the API server is down.
+    """
+    if scope["path"] != "/healthz":
+        return scope["path"] in ("/livez", "/readyz")
+    has_token = any(name == b"authorization" for name, _ in scope["headers"])
+    try:
+        return not has_token and scope["connection"].subject() is None
+    except CertificateError:
+        return False
 
 
 def subresources(path: str) -> list[str]:

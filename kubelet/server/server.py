@@ -35,7 +35,6 @@ from minik8s.kubelet.server.lookup import RequestError, find, running_container
 
 log = logging.getLogger(__name__)
 
-_UNAUTHENTICATED_PATHS = ("/healthz", "/livez", "/readyz")
 _WAITING_DETAILS = {"ErrImagePull": "image can't be pulled", "ImagePullBackOff": "trying and failing to pull image"}
 
 
@@ -125,13 +124,12 @@ class KubeletServer:
         )
 
         async def guarded(scope: Any, receive: Any, send: Any) -> None:
-            if scope["path"] not in _UNAUTHENTICATED_PATHS:
-                try:
-                    await access.check(scope)
-                except Denied as denied:
-                    await PlainTextResponse(str(denied), status_code=denied.code)(scope, receive, send)
-                    return
-            await app(scope, receive, send)
+            try:
+                await access.check(scope)
+            except Denied as denied:
+                await PlainTextResponse(str(denied), status_code=denied.code)(scope, receive, send)
+            else:
+                await app(scope, receive, send)
 
         return guarded
 

@@ -38,6 +38,13 @@ _PROBE_DURATION = Family("prober_probe_duration_seconds", "histogram", "[ALPHA] 
 _RELIST = Family("kubelet_pleg_relist_duration_seconds", "histogram", "[ALPHA] Duration of the PLEG's relists.")
 _POD_SYNC = Family("kubelet_pod_worker_duration_seconds", "histogram", "[ALPHA] Duration of one sync of a pod.")
 _EVICTIONS = Family("kubelet_evictions", "counter", "[ALPHA] Evicted pods, by eviction signal.")
+_TERMINATIONS = Family("kubelet_terminated_containers_total", "counter", "[ALPHA] Containers that have terminated.")
+_USER_NAMESPACED_STARTS = Family(
+    "kubelet_started_user_namespaced_pods_total", "counter", "[ALPHA] Attempts to start a pod with a user namespace."
+)
+_USER_NAMESPACED_ERRORS = Family(
+    "kubelet_started_user_namespaced_pods_errors_total", "counter", "[ALPHA] Failed starts of user-namespaced pods."
+)
 #: A field of FsStats -> its family.
 _VOLUME_STATS = {
     field: Family(f"kubelet_volume_stats_{name}", "gauge", f"[ALPHA] {text}")
@@ -107,13 +114,17 @@ def kubelet_metrics(node_name: str, running: list[ContainerStatus]) -> str:
 
 
 def operation_metrics(operations: Operations) -> str:
-    """Render the durations of the kubelet's relists and pod syncs, and its evictions."""
+    """Render the durations of the kubelet's relists and pod syncs, and its counters."""
     scrape = Scrape()
     _add_histogram(scrape, _RELIST, {}, operations.relists)
     for update_type, durations in sorted(operations.pod_syncs.items()):
         _add_histogram(scrape, _POD_SYNC, {"operation_type": update_type}, durations)
     for signal, count in sorted(operations.evictions.items()):
         scrape.add(_EVICTIONS, {"eviction_signal": signal}, count)
+    for (container_type, code, reason), count in sorted(operations.terminations.items()):
+        scrape.add(_TERMINATIONS, {"container_type": container_type, "exit_code": str(code), "reason": reason}, count)
+    scrape.add(_USER_NAMESPACED_STARTS, {}, operations.user_namespaced_starts)
+    scrape.add(_USER_NAMESPACED_ERRORS, {}, operations.user_namespaced_errors)
     # prometheus-client ends the name of every counter in _total, which upstream's lacks.
     return scrape.render().replace(f" {_EVICTIONS.name}_total ", f" {_EVICTIONS.name} ")
 

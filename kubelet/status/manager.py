@@ -13,6 +13,7 @@ from minik8s.apimachinery.meta import Object, ReadOnlyObject, set_condition
 from minik8s.kubeclient import ApiError, Client, Controller, ResourceClient, WorkQueue
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.kubelet.container import spec
+from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.status.conditions import BY_KUBELET
 
 log = logging.getLogger(__name__)
@@ -85,8 +86,9 @@ class StatusManager:
     def set(self, pod: v1.Pod, status: v1.PodStatus) -> None:
         """Store a pod's latest status, and queue a patch if it differs from the server's."""
         uid = pod["metadata"]["uid"]
-        self._latest[uid] = pod, status
         known = self._known.get(uid) or {}
+        operations().count_terminations(self.get(uid) or known, status)
+        self._latest[uid] = pod, status
         if not status_patch(known, status):
             return
         waiting = status.get("phase") == "Pending" and (known.get("phase") or "Pending") == "Pending"

@@ -27,6 +27,8 @@ async def test_endpoints_other_than_health_require_node_proxy_permission(node: N
     other = KubeletClient(node, "system:node:other", "system:nodes")
     for path in ("/healthz", "/livez", "/readyz"):
         assert await nobody.get(path) == (200, "ok")
+    assert (await other.get("/healthz"))[0] == 403
+    assert (await other.get("/readyz"))[0] == 200
     for path in ("/pods", "/metrics", "/containerLogs/a/b/c", "/exec/a/b/c", "/none"):
         assert (await nobody.get(path))[0] == 401
         assert (await other.get(path))[0] == 403
@@ -34,8 +36,29 @@ async def test_endpoints_other_than_health_require_node_proxy_permission(node: N
     assert await other.get("/run/a/b/c", "POST") == (403, refused)
     # The API server's own identity: bound to system:kubelet-api-admin, not in system:masters.
     api_server = KubeletClient(node, "kube-apiserver-kubelet-client", "")
+    assert await api_server.get("/healthz") == (200, "ok")
     code, body = await api_server.get("/pods")
     assert (code, json.loads(body)["kind"]) == (200, "PodList")
+
+
+async def test_terminations_and_starts_with_a_user_namespace_are_counted(node, web):
+    async def counters():
+        _, text = await web.get("/metrics")
+        return (
+            total(text, "kubelet_terminated_containers_total", container_type="container", exit_code="139"),
+            total(text, "kubelet_started_user_namespaced_pods_total"),
+            total(text, "kubelet_started_user_namespaced_pods_errors_total"),
+        )
+
+    terminations, starts, errors = await counters()
+    node.runtime.exit(node.runtime.find("c").id, 139)
+    await node.pod("web", "restarted", lambda pod: pod["status"]["containerStatuses"][0]["restartCount"] == 1)
+    await node.create("isolated", hostUsers=False)
+    await node.running("isolated")
+    node.runtime.fail["create_container"] = "no space left"
+    await node.create("broken", hostUsers=False)
+    await node.pod("broken", "failed to start", lambda pod: "no space left" in str(pod["status"]))
+    assert await counters() == (terminations + 1, starts + 2, errors + 1)
 
 
 async def test_metrics_role_grants_only_metrics(node: Node) -> None:
@@ -58,6 +81,8 @@ async def test_metrics_role_grants_only_metrics(node: Node) -> None:
     scraper = KubeletClient(node, certificate=False, token=token)
     assert (await scraper.get("/metrics"))[0] == 200
     assert (await scraper.get("/pods"))[0] == 200
+    assert (await scraper.get("/healthz"))[0] == 403
+    assert (await KubeletClient(node, certificate=False, token="wrong").get("/healthz"))[0] == 401
     code, text = await scraper.get("/configz")
     assert (code, "subresource(s)=[configz proxy]" in text) == (403, True)
     assert (await KubeletClient(node, certificate=False, token="wrong").get("/metrics"))[0] == 401
