@@ -53,6 +53,7 @@ class AuditContext:
         self.request_body = b""
         self.response_body = b""
         self.annotations: dict[str, str] = {}
+        self.impersonation_constraint = ""
         self._request = request
         self._user = user
         self._verb = action.verb or request.method.lower()
@@ -111,6 +112,8 @@ class AuditContext:
         }
         if request.user is not self._user:
             event["impersonatedUser"] = request.user.info()
+        if self.impersonation_constraint:
+            event["authenticationMetadata"] = {"impersonationConstraint": self.impersonation_constraint}
         event["sourceIPs"] = _source_ips(request)
         if agent := request.header(b"user-agent"):
             event["userAgent"] = agent

@@ -509,3 +509,32 @@ async def test_a_policy_author_must_be_able_to_read_its_params(enforcing: ApiSer
     unknown = await call("POST", f"{kinds}policybindings", binding("not-there-yet", name="a", namespace="default"))
     assert unknown.status_code == 422
     await made(call, f"{kinds}policybindings", binding(author, name="a", namespace="default"))
+
+
+async def test_constrained_impersonation_covers_only_the_granted_identity_and_requests(enforcing):
+    admin = Caller(enforcing)
+    path = "/api/v1/namespaces/default"
+    await made(admin, f"{path}/serviceaccounts", {"metadata": {"name": "deputy"}})
+    token = (await made(admin, f"{path}/serviceaccounts/deputy/token", {"spec": {}}))["status"]["token"]
+    identity = {"apiGroups": ["authentication.k8s.io"], "resources": ["users"], "resourceNames": ["chief", "guest"]}
+    rules = [
+        {**identity, "verbs": ["impersonate:user-info"]},
+        {"apiGroups": [""], "resources": ["pods"], "verbs": ["impersonate-on:user-info:list"]},
+    ]
+    await made(admin, f"{RBAC}/clusterroles", {"metadata": {"name": "deputy"}, "rules": rules})
+    for role, users in (("deputy", ["system:serviceaccount:default:deputy"]), ("cluster-admin", ["chief", "mayor"])):
+        binding = {
+            "metadata": {"name": f"constrained-{role}"},
+            "roleRef": {"kind": "ClusterRole", "name": role},
+            "subjects": [{"kind": "User", "name": user} for user in users],
+        }
+        await made(admin, f"{RBAC}/clusterrolebindings", binding)
+    for user, method, plural, code in (
+        ("chief", "GET", "pods", 200),
+        ("chief", "DELETE", "pods", 403),
+        ("chief", "GET", "secrets", 403),
+        ("mayor", "GET", "pods", 403),
+        ("guest", "GET", "pods", 403),
+    ):
+        response = await Caller(enforcing, token)(method, f"{path}/{plural}", headers=[("impersonate-user", user)])
+        assert response.status_code == code, (user, method, plural)

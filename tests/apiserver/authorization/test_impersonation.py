@@ -71,3 +71,25 @@ def test_implied_groups(name, given, groups):
 def test_parts_of_an_identity_without_a_user_are_rejected(header):
     with pytest.raises(StatusError, match="without impersonating a user"):
         requested((header, "x"))
+
+
+@pytest.mark.parametrize(
+    ("headers", "modes"),
+    [
+        ({"user": "jane", "group": "dev", "extra-a.io%2Fb": "x"}, ["user-info"]),
+        ({"user": "jane", "group": "system:masters"}, []),
+        ({"user": "jane", "extra-scopes": "x"}, []),
+        ({"user": ROBOT}, ["serviceaccount"]),
+        ({"user": ROBOT, "group": "dev"}, []),
+        ({"user": "system:node:own"}, ["associated-node", "arbitrary-node"]),
+        ({"user": "system:node:other"}, ["arbitrary-node"]),
+        ({"user": "system:node:own", "uid": "7"}, []),
+    ],
+)
+def test_constrained_modes_depend_on_the_identity(headers, modes):
+    caller = User(ROBOT, extra={"authentication.kubernetes.io/node-name": ["own"]})
+    sent = request("GET", "/api", caller, [(f"impersonate-{name}", value) for name, value in headers.items()])
+    for mode, (verb, user, actions) in zip(modes, impersonation.constrained(sent), strict=True):
+        assert verb == f"impersonate:{mode}"
+        assert [action.verb for action in actions] == [f"impersonate-on:{mode}:get", *[verb] * len(headers)]
+        assert ("system:nodes" in user.groups) == mode.endswith("node")
