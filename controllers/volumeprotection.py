@@ -1,6 +1,8 @@
-"""Finalizers that block the deletion of claims and volumes while they are in use. Upstream: ``pvcprotection`` and
-``pvprotection``.
+"""Finalizers that block the deletion of claims and volumes while they are in use, and a claim's ``Unused``
+condition. Upstream: ``pvcprotection`` and ``pvprotection``.
 """
+
+import logging
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, has_finalizer
@@ -8,11 +10,14 @@ from minik8s.apimachinery.volumes import claims_of
 from minik8s.controllers import pods
 from minik8s.controllers._finalizers import add_finalizer, remove_finalizer
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import Informer, ResourceClient
+from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 
+log = logging.getLogger(__name__)
 CLAIM_FINALIZER = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER = "kubernetes.io/pv-protection"
+_USED = {"status": "False", "reason": "PodUsingPVC", "message": "A pod is currently referencing this PVC"}
+_UNUSED = {"status": "True", "reason": "NoPodsUsingPVC", "message": "No pods are currently referencing this PVC"}
 
 
 def index_claims(pods: Informer[v1.Pod]) -> None:
@@ -24,8 +29,10 @@ def uses(pod: v1.Pod, claim: Object) -> bool:
     """Return whether a scheduled pod uses the claim. Unscheduled pods do not count: no kubelet starts a pod with a
     terminating claim.
     """
-    if not pod["spec"].get("nodeName"):
-        return False
+    return bool(pod["spec"].get("nodeName")) and _references(pod, claim)
+
+
+def _references(pod: v1.Pod, claim: Object) -> bool:
     name = meta.name(claim)
     for volume in pod["spec"].get("volumes") or ():
         if (volume.get("persistentVolumeClaim") or {}).get("claimName") == name:
@@ -48,11 +55,10 @@ class PVCProtectionController(BaseController):
         self.api = self.client.resource("v1", "persistentvolumeclaims")
         self.pod_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.claims.on(self._enqueue_claim, lambda old, new: self._enqueue_claim(new))
-        self.pods.on(update=self._pod_updated, delete=self._pod_changed)
+        self.pods.on(self._pod_changed, self._pod_updated, self._pod_changed)
 
     def _enqueue_claim(self, claim: Object) -> None:
-        if meta.is_deleting(claim) or not has_finalizer(claim, CLAIM_FINALIZER):
-            self.queue.add(key_of(claim))
+        self.queue.add(key_of(claim))
 
     def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         if pods.is_terminal(new) and not pods.is_terminal(old):
@@ -61,17 +67,37 @@ class PVCProtectionController(BaseController):
     def _pod_changed(self, pod: v1.Pod) -> None:
         for name in claims_of(pod).values():
             claim = self.claims.get(f"{meta.namespace(pod)}/{name}")
-            if claim is not None and meta.is_deleting(claim):
+            if claim is not None:
                 self.queue.add(key_of(claim))
 
     async def reconcile(self, key: str) -> None:
         claim = self.claims.get(key)
         if claim is None:
             return
-        if not meta.is_deleting(claim):
+        if meta.is_deleting(claim):
+            if has_finalizer(claim, CLAIM_FINALIZER) and not await self._in_use(claim):
+                await remove_finalizer(self.api, claim, CLAIM_FINALIZER)
+        elif has_finalizer(claim, CLAIM_FINALIZER):
+            await self._sync_unused_condition(claim)
+        else:
             await add_finalizer(self.api, claim, CLAIM_FINALIZER)
-        elif has_finalizer(claim, CLAIM_FINALIZER) and not await self._in_use(claim):
-            await remove_finalizer(self.api, claim, CLAIM_FINALIZER)
+
+    async def _sync_unused_condition(self, claim: Object) -> None:
+        """Record whether an unfinished pod refers to the claim. The transition time says since when none has."""
+        candidates = self.pods.by_index("claim", key_of(claim))
+        is_used = any(_references(pod, claim) and not pods.is_terminal(pod) for pod in candidates)
+        condition: Object = {"type": "Unused", **(_USED if is_used else _UNUSED)}
+        old_status = claim.get("status") or {}
+        status = {**old_status, "conditions": list(old_status.get("conditions") or ())}
+        if not meta.set_condition(status, condition, meta.format_time(self.clock())):
+            return
+        try:
+            await self.api.update_status({**claim, "status": status})
+        except ApiError as error:
+            if error.code == 403:  # the roles of upstream's API server allow it only since v1.36
+                log.info("%s gets no Unused condition: %s", key_of(claim), error)
+            elif not error.not_found:
+                raise
 
     async def _in_use(self, claim: Object) -> bool:
         """Return whether any pod uses the claim. A negative result from the cache is confirmed on the API server, in

@@ -210,6 +210,7 @@ _RULES: dict[str, tuple[Rule, ...]] = {
         EVENTS,
     ),
     "pvc-protection-controller": (
+        may("update", "persistentvolumeclaims/status"),
         may("get list update watch", "persistentvolumeclaims"),
         may(READ, "pods"),
         EVENTS,

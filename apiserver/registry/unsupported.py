@@ -107,8 +107,8 @@ TABLE = (
     Row("ContainerStatus", "allocatedResourcesStatus", _NOT_REPORTED),
     Row("VolumeMountStatus", "volumeStatus", _NOT_REPORTED),
     Row("StatefulSetStatus DaemonSetStatus", "conditions", _NOT_REPORTED),
-    Row("HorizontalPodAutoscalerStatus HorizontalPodAutoscalerCondition", "observedGeneration", _NOT_REPORTED),
-    Row("NodeStatus", "config declaredFeatures phase", _NOT_REPORTED),
+    Row("HorizontalPodAutoscalerCondition", "observedGeneration", _NOT_REPORTED),
+    Row("NodeStatus", "config phase", _NOT_REPORTED),
     Row("NodeSystemInfo", "runningInUserNamespace swap", _NOT_REPORTED),
 )
 

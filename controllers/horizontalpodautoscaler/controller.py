@@ -41,6 +41,8 @@ class StatusBuilder:
 
     def replicas(self, current: int, desired: int, *, scaled: bool = False) -> None:
         self.status |= {"currentReplicas": current, "desiredReplicas": desired}
+        if generation := self.hpa["metadata"].get("generation"):  # older releases stored none
+            self.status["observedGeneration"] = generation
         if scaled:
             self.status["lastScaleTime"] = self._now
             self.has_scaled = True

@@ -39,6 +39,7 @@ class Transcript:
         self._run = run
         self._is_daemon_set = plural == "daemonsets"
         self._is_policy = plural == "validatingadmissionpolicies"
+        self._is_autoscaler = plural.startswith("horizontalpodautoscalers")
         self._had_external_name = False
         self._uids: dict[str, int] = {}
         self._versions: dict[str, int] = {}
@@ -93,6 +94,8 @@ class Transcript:
             value.pop("f:internalTrafficPolicy", None)
         if self._is_daemon_set and isinstance(value.get("metadata"), dict):
             value["metadata"] = _without_template_generation(value)
+        if self._is_autoscaler and path.endswith("metadata"):
+            value.pop("generation", None)  # counted since v1.37
         if self._is_policy and isinstance(value.get("status"), dict):
             # A listed difference: upstream leaves these to its controller manager.
             checked = ("observedGeneration", "typeChecking")

@@ -43,6 +43,29 @@ async def test_deleted_claim_is_kept_while_a_pod_uses_it(client: Client) -> None
 
 
 @simulated
+async def test_claim_is_unused_while_no_unfinished_pod_refers_to_it(client):
+    where = await namespace(client, "unused")
+    claims, pods = client.resource("v1", "persistentvolumeclaims"), client.resource("v1", "pods")
+
+    async def becomes_unused(status):
+        async def check():
+            conditions = (await claims.get("data", where))["status"].get("conditions", ())
+            return [(each["type"], each["status"]) for each in conditions] == [("Unused", status)]
+
+        await eventually_async(check, f"Unused={status}")
+
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "storageClassName": ""}
+    await claims.create({"metadata": {"name": "data", "namespace": where}, "spec": spec})
+    await becomes_unused("True")
+    volume = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
+    pod = {"containers": [{"name": "c", "image": "i"}], "volumes": [volume], "nodeName": "absent"}
+    await pods.create({"metadata": {"name": "p", "namespace": where}, "spec": pod})
+    await becomes_unused("False")
+    await pods.patch("p", {"status": {"phase": "Failed"}}, where, subresource="status")
+    await becomes_unused("True")
+
+
+@simulated
 async def test_static_volume_is_bound_released_and_retained(client: Client) -> None:
     where = await namespace(client, "storing")
     claims, volumes = client.resource("v1", "persistentvolumeclaims"), client.resource("v1", "persistentvolumes")

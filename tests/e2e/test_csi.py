@@ -97,7 +97,7 @@ def test_volume_follows_its_pod_and_is_never_attached_to_two_nodes(cluster: Clus
 
     cluster.kubectl("patch", "pvc", "disk", "-p", '{"spec": {"resources": {"requests": {"storage": "2Gi"}}}}')
     grown = cluster.wait_for("pvc/disk", lambda claim: claim["status"]["capacity"]["storage"] == "2Gi")
-    assert not grown["status"].get("conditions")
+    assert {each["type"] for each in grown["status"].get("conditions", ())} <= {"Unused"}
     cluster.wait_until(lambda: {"ExternalExpanding", "FileSystemResizeSuccessful"} <= told(cluster, "disk").keys())
 
 

@@ -38,6 +38,7 @@ _MAX_PERIOD_SECONDS = 1800
 
 class AutoscalerStrategy(Strategy):
     has_status = True
+    has_generation = True
     columns = (
         NAME,
         Column("Reference", description="The workload that is scaled."),

@@ -88,6 +88,7 @@ async def test_deployment_scales_with_an_external_metric_and_events_give_the_rea
         return found if found is not None and found["currentMetrics"] == [shown] else None
 
     found = await eventually_async(settled, "three replicas for thirty", ignoring=ApiError)
+    assert found["observedGeneration"] == 1
     conditions = {c["type"]: (c["status"], c["reason"]) for c in found["conditions"]}
     assert conditions == {
         "AbleToScale": ("True", "ReadyForNewScale"),

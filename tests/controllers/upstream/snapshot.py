@@ -86,7 +86,7 @@ class Observed:
             if obj["kind"] == "Event" and obj["involvedObject"].get("kind") in self.scenario.kinds:
                 events[self.mask(_event(obj))].add(obj.get("message", "") if obj.get("reason") in _COUNTED else "")
             elif obj["kind"] in self.scenario.kinds:
-                lines = map(self.mask, _lines(obj, self.created.get(meta.uid(obj), {})))
+                lines = map(self.mask, _lines(_as_in_v1_34(obj), self.created.get(meta.uid(obj), {})))
                 heading = self.mask(f"{obj['kind']} {meta.name(obj)}")
                 state[heading].append(tuple(line for line in lines if not self._is_racy(line)))
         for heading, messages in events.items():
@@ -110,6 +110,18 @@ def _event(event: Object) -> str:
     source = (event.get("source") or {}).get("component") or event.get("reportingComponent")
     message = event.get("message", "").removeprefix(COMBINED).replace("\n", "\\n").strip()
     return f"Event {about['kind']} {about.get('name')}: {event.get('type')} {event.get('reason')} [{source}] {message}".strip()
+
+
+def _as_in_v1_34(obj: Object) -> Object:
+    """Without what v1.37 adds: a claim's condition Unused, and an autoscaler's generation."""
+    status = obj.get("status") or {}
+    if obj["kind"] == "PersistentVolumeClaim":
+        conditions = [each for each in status.get("conditions", ()) if each["type"] != "Unused"]
+        return {**obj, "status": {**status, "conditions": conditions}}
+    if obj["kind"] == "HorizontalPodAutoscaler":
+        metadata = {**obj["metadata"], "generation": None}
+        return {**obj, "metadata": metadata, "status": {**status, "observedGeneration": None}}
+    return obj
 
 
 def _lines(obj: Object, created: Object) -> Iterator[str]:
