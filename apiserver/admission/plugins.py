@@ -189,6 +189,11 @@ def configurations(path: str) -> dict[str, Object]:
         by_plugin[plugin.get("name", "")] = inline or {}
         if "kubeConfigFile" in (inline or {}):
             raise ValueError(f"--admission-control-config-file: {plugin.get('name')} does not support kubeConfigFile")
+        if (inline or {}).get("staticManifestsDir"):
+            raise ValueError(
+                f"--admission-control-config-file: {plugin.get('name')} does not support staticManifestsDir; "
+                "create its policies or webhooks through the API"
+            )
     return by_plugin
 
 

@@ -60,6 +60,7 @@ _ORPHANED_PODS_WARNING = (
     "child pods are preserved by default when jobs are deleted; "
     "set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning"
 )
+_UNSAFE_DELETION = "ignoreStoreReadErrorWithClusterBreakingPotential"
 _POLICIES = ("Orphan", "Background", "Foreground")
 #: How many objects of a collection are deleted concurrently.
 _WORKERS = 16
@@ -129,6 +130,8 @@ async def read_options(request: Request) -> Object:
     else:
         options = DeleteOptions.from_request(request).model_dump(by_alias=True, exclude_defaults=True)
     check_options(options)
+    if options.get(_UNSAFE_DELETION):
+        request.warnings.append(f"{_UNSAFE_DELETION}: not supported in this cluster: this is an ordinary deletion")
     return options
 
 

@@ -111,6 +111,7 @@ class DeleteOptions(QueryOptions):
     grace_period_seconds: GoInt = None
     propagation_policy: str = ""
     orphan_dependents: GoBool | None = None
+    ignore_store_read_error_with_cluster_breaking_potential: GoBool = False
 
 
 class PodLogOptions(QueryOptions):

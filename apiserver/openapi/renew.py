@@ -70,6 +70,8 @@ def main(version: str, gates: str, folders: list[str]) -> int:
     print("\n".join(f"  {line}" for line in changes(before, after)) or "  nothing")
     print("Stable kinds that are not served:")
     print("\n".join(f"  {line}" for line in sorted(set(missing(generate.load())))) or "  none")
+    print("Feature gates that are newly on by default. Each needs an entry in componentbase/upstream/gates.txt:")
+    print("\n".join(f"  {name}" for name in gotypes.write_default_gates(Path(gates))) or "  none")
     return 0
 
 

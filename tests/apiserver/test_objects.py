@@ -236,3 +236,13 @@ async def test_admission_refuses_a_create_before_its_resource_version_does(api):
     body = {"metadata": {"name": "a", "resourceVersion": "7"}}
     await api.create("/api/v1/namespaces/missing/configmaps", body, 404)
     await api.create("/api/v1/namespaces/default/configmaps", body, 400)
+
+
+async def test_unsafe_deletion_warns_that_it_is_an_ordinary_one(api):
+    path = "/api/v1/namespaces/default/configmaps"
+    option = "ignoreStoreReadErrorWithClusterBreakingPotential"
+    for place in ("json", "params"):
+        await api.http.post(path, json={"metadata": {"name": "unsafe"}})
+        response = await api.http.request("DELETE", f"{path}/unsafe", **{place: {option: True}})
+        assert response.status_code == 200
+        assert f"{option}: not supported" in response.headers["warning"]

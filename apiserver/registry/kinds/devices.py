@@ -69,6 +69,11 @@ class DeviceTaintRuleStrategy(Strategy):
             errors.append(too_many("status.conditions", len(conditions), _MAX_CONDITIONS))
         return errors
 
+    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+        if obj["spec"]["taint"].get("effect") != "None":
+            return []
+        return ["spec.taint.effect: in this cluster, the status does not preview which pods NoExecute would evict"]
+
 
 def _state_cell(claim: Object, now: float) -> str:
     is_deleted = bool(claim["metadata"].get("deletionTimestamp"))
@@ -164,7 +169,13 @@ class ResourceSliceStrategy(Strategy):
         return validate_slice_update(new.get("spec") or {}, old.get("spec") or {}, "spec")
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        driver = (obj.get("spec") or {}).get("driver", "")
-        if driver == driver.lower():
-            return []
-        return [f'spec.driver: driver names should be lowercase; "{driver}" contains uppercase characters']
+        spec = obj.get("spec") or {}
+        warnings = [
+            f"spec.devices[{i}].bindingConditions: not supported in this cluster: the device is never allocated"
+            for i, device in enumerate(spec.get("devices") or ())
+            if device.get("bindingConditions")
+        ]
+        driver = spec.get("driver", "")
+        if driver != driver.lower():
+            warnings.append(f'spec.driver: driver names should be lowercase; "{driver}" contains uppercase characters')
+        return warnings

@@ -34,6 +34,10 @@ _GATE_OVERRIDES = {
     ("io.k8s.api.core.v1.Lifecycle", "stopSignal"): ("ContainerStopSignals",),
     ("io.k8s.api.core.v1.TypedObjectReference", "namespace"): (),
 }
+DEFAULT_GATES = FACTS.with_name("default_gates.txt")
+_GATES_HEADER = """\
+# The feature gates that are on by default in v1.{minor}. componentbase/upstream/gates.txt says what each does here.
+"""
 _HEADER = """\
 # How the Go types behind the schemas differ from what the schemas let one guess; read by generate.py.
 # One line a definition, one cell a field: NAME[?|!|-][=GO TYPE]. "?": left out when empty although required;
@@ -104,15 +108,25 @@ def _qualified(kind: str, package: str, packages: dict[str, str]) -> str:
 
 def gates_off(file: Path) -> frozenset[str]:
     """Return the feature gates that are disabled by default in ``generate.VERSION``."""
+    return frozenset(name for name, is_on in _gate_defaults(file) if not is_on)
+
+
+def write_default_gates(file: Path) -> list[str]:
+    """Rewrite ``default_gates.txt`` from upstream's list, and return the gates that are new in it."""
+    before = DEFAULT_GATES.read_text().splitlines()
+    gates = sorted(name for name, is_on in _gate_defaults(file) if is_on)
+    DEFAULT_GATES.write_text(_GATES_HEADER.format(minor=_minor(generate.VERSION)) + "\n".join(gates) + "\n")
+    return [name for name in gates if name not in before]
+
+
+def _gate_defaults(file: Path) -> Iterator[tuple[str, bool]]:
     import yaml  # a development dependency: only this script needs it
 
     minor = _minor(generate.VERSION)
-    disabled = set()
     for gate in yaml.safe_load(file.read_text()):
         defaults = [spec["default"] for spec in gate["versionedSpecs"] if _minor(spec["version"]) <= minor]
-        if defaults and not defaults[-1]:
-            disabled.add(gate["name"])
-    return frozenset(disabled)
+        if defaults:
+            yield gate["name"], defaults[-1]
 
 
 def _minor(version: str) -> int:

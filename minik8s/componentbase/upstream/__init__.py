@@ -10,6 +10,9 @@ declare. A table has sections, each headed ``[STATUS] REASON``:
 
 An entry is ``FLAG:FIELD=VALUE|VALUE``; each part is optional, and the value ``*`` stands for any. As upstream, a field
 that is zero has its default, unless it is a pointer, written ``*FIELD``. ``include NAME`` adds a shared table.
+
+``gates.txt`` lists feature gates in the same format, as ``on``, ``off`` or ``internal``. The reason says what is
+missing, and how a user learns of it.
 """
 
 import sys
@@ -78,8 +81,12 @@ def unimplemented_flags(component: str) -> dict[str, Setting]:
 
 
 def gate_matches(name: str, enabled: bool) -> bool:
-    """Return whether a feature gate's feature is always on, or with ``enabled`` false, always off."""
-    return any(gate.flag == name and gate.status == ("on" if enabled else "off") for gate in settings("gates"))
+    """Return whether a feature gate's feature is always on, or with ``enabled`` false, always off.
+
+    A gate that changes no API matches both.
+    """
+    statuses = ("on" if enabled else "off", "internal")
+    return any(gate.flag == name and gate.status in statuses for gate in settings("gates"))
 
 
 def _unmatched_gates(text: str) -> Iterator[str]:

@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from minik8s.apimachinery.schema import generate, gotypes
+from minik8s.componentbase import upstream
 
 TYPES = """
 package v1
@@ -71,3 +72,19 @@ def test_feature_gate_default_is_the_latest_one_up_to_our_version(
     )
     (tmp_path / "gates.yaml").write_text(text)
     assert gotypes.gates_off(tmp_path / "gates.yaml") == {"New"}
+
+    monkeypatch.setattr(gotypes, "DEFAULT_GATES", tmp_path / "default_gates.txt")
+    gotypes.DEFAULT_GATES.write_text("Gone\nOld\n")
+    monkeypatch.setattr(generate, "VERSION", "v1.38.0")
+    assert gotypes.write_default_gates(tmp_path / "gates.yaml") == ["New"]
+    assert gotypes.DEFAULT_GATES.read_text().splitlines()[1:] == ["New", "Old"]
+
+
+def test_every_default_gate_is_implemented_or_listed_as_a_limit():
+    header, *defaults = gotypes.DEFAULT_GATES.read_text().splitlines()
+    assert generate.VERSION.rpartition(".")[0] in header
+    entries = list(upstream.settings("gates"))
+    assert len({entry.flag for entry in entries}) == len(entries)
+    off_upstream = {entry.reason for entry in entries if entry.flag == "AllAlpha"}
+    assert set(defaults) <= {entry.flag for entry in entries if entry.reason not in off_upstream}
+    assert all(entry.reason for entry in entries if entry.status != "on")

@@ -48,9 +48,10 @@ _KEYS_FOR_WEBHOOKS = """
 kind: AdmissionConfiguration
 plugins: [{name: MutatingAdmissionWebhook, configuration: {kubeConfigFile: /etc/webhooks.yaml}}]
 """
+_STATIC_WEBHOOKS = _KEYS_FOR_WEBHOOKS.replace("kubeConfigFile", "staticManifestsDir")
 
 
-@pytest.mark.parametrize("text", ["kind: Pod\n", "- a\n", "{", _KEYS_FOR_WEBHOOKS])
+@pytest.mark.parametrize("text", ["kind: Pod\n", "- a\n", "{", _KEYS_FOR_WEBHOOKS, _STATIC_WEBHOOKS])
 def test_invalid_admission_configuration_file_is_rejected(tmp_path: Path, text: str) -> None:
     file = tmp_path / "admission.yaml"
     file.write_text(text)

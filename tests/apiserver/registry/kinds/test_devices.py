@@ -131,3 +131,10 @@ def test_device_class_extended_resource_name_needs_a_domain() -> None:
     assert refusals(cluster_wide("DeviceClass", extendedResourceName="cpu")) == [
         'spec.extendedResourceName: Invalid value: "cpu": must be a valid extended resource name'
     ]
+
+
+def test_binding_conditions_and_previews_of_taints_warn():
+    waiting = devices({"name": "a"}, {"name": "b", "bindingConditions": ["Attached"]})
+    preview = cluster_wide("DeviceTaintRule", taint={"key": "a", "effect": "None"})
+    for obj, path in ((waiting, "spec.devices[1].bindingConditions"), (preview, "spec.taint.effect")):
+        assert [warning.partition(":")[0] for warning in strategy_of(obj).warnings(obj)] == [path]
