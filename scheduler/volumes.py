@@ -14,6 +14,7 @@ from minik8s.scheduler.pod import PodInfo
 
 #: Upstream's ``bindTimeoutSeconds``.
 _BIND_SECONDS = 600.0
+_CONFLICT_RETRIES = 3
 
 
 class VolumesNotBound(NotBound):
@@ -114,12 +115,26 @@ class Reservation:
                 await self.storage.volumes_api.update(bound_volume)
         written = {}
         for claim in self.provisions:
-            annotations = meta.annotations(claim)
-            if annotations.get(volumes.SELECTED_NODE) != self.node:
-                metadata = {**claim["metadata"], "annotations": {**annotations, volumes.SELECTED_NODE: self.node}}
-                updated = await self.storage.claims_api.update({**claim, "metadata": metadata})
-                written[meta.key(claim)] = _revision(updated)
+            if meta.annotations(claim).get(volumes.SELECTED_NODE) != self.node:
+                written[meta.key(claim)] = _revision(await self._select_node(claim))
         return written
+
+    async def _select_node(self, claim: Object, retries: int = _CONFLICT_RETRIES) -> Object:
+        """Annotate a claim with the node. Retry after a conflict that leaves the decision valid.
+
+        Such conflicts are common: a new pod changes its claim's ``Unused`` condition while it is being scheduled.
+        """
+        api = self.storage.claims_api
+        annotations = {**meta.annotations(claim), volumes.SELECTED_NODE: self.node}
+        try:
+            return await api.update({**claim, "metadata": {**claim["metadata"], "annotations": annotations}})
+        except ApiError as error:
+            if not (error.conflict and retries):
+                raise
+            current = await api.get(meta.name(claim), meta.namespace(claim))
+            if _scheduling_inputs(current) != _scheduling_inputs(claim):
+                raise
+        return await self._select_node(current, retries - 1)
 
     def _is_bound(self, key: str, revision: int) -> bool:
         claim = self.storage.claims.get(key)
@@ -131,6 +146,10 @@ class Reservation:
         if is_provisioned and meta.annotations(claim).get(volumes.SELECTED_NODE) != self.node:
             raise VolumesNotBound(f'binding volumes: provisioning failed for PVC "{meta.name(claim)}"')
         return volumes.is_bound(claim)
+
+
+def _scheduling_inputs(claim: Object) -> tuple[object, ...]:
+    return meta.uid(claim), meta.is_deleting(claim), meta.annotations(claim), claim["spec"]
 
 
 def _revision(obj: Object) -> int:
