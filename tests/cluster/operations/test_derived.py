@@ -5,6 +5,7 @@ from base64 import b64decode, b64encode
 
 import pytest
 
+from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations._rewrites import keyobjects
@@ -65,11 +66,15 @@ def test_a_snapshot_of_the_present_keys_only_gains_what_it_lacks(home):
     assert restored == saved
 
 
-@pytest.mark.parametrize("is_encrypted", [False, pytest.param(True, marks=pytest.mark.long)])
-def test_a_snapshot_brings_nothing_of_replaced_keys_back(home, tmp_path, is_encrypted):
+@pytest.mark.parametrize("form", ["json", "protobuf", pytest.param("encrypted", marks=pytest.mark.long)])
+def test_a_snapshot_brings_nothing_of_replaced_keys_back(home, tmp_path, form):
     saved = snapshot(home)
     spec = Spec("demo", bridged=False)
-    if is_encrypted:
+    if form == "protobuf":  # as upstream's API server stores them
+        kinds = dict.fromkeys((ROOT_CA, AUTHENTICATION, CLUSTER_INFO), "ConfigMap") | {TOKEN: "Secret"}
+        for name, kind in kinds.items():
+            saved[name] = encode_body({"apiVersion": "v1", "kind": kind, **json.loads(saved[name])})
+    if form == "encrypted":
         [keys] = write_keys(tmp_path / "keys", key("one"), resource="*.*")
         spec.settings["flags"] = {"apiserver": [f"--encryption-provider-config={tmp_path}/keys"]}
         saved = {name: keys.seal(value, name.encode()) for name, value in saved.items()}
@@ -77,7 +82,7 @@ def test_a_snapshot_brings_nothing_of_replaced_keys_back(home, tmp_path, is_encr
 
     restored = restorable(saved, home, spec)
 
-    if is_encrypted:
+    if form == "encrypted":
         restored = {name: keys.open(value, name.encode())[0] for name, value in restored.items()}
     data = {name: json.loads(value).get("data") for name, value in restored.items()}
     authority = (home.pki / "ca.crt").read_text()
@@ -88,11 +93,3 @@ def test_a_snapshot_brings_nothing_of_replaced_keys_back(home, tmp_path, is_encr
     assert b64decode(data[TOKEN]["ca.crt"]).decode() == authority
     claims = Keys(str(home.pki / "sa.key"), ()).claims(b64decode(data[TOKEN]["token"]).decode())
     assert claims["sub"] == "system:serviceaccount:team:default"
-
-
-def test_what_upstream_stored_as_protobuf_is_replaced_or_deleted(home):
-    saved = dict.fromkeys((ROOT_CA, AUTHENTICATION), b"k8s\0" + (home.pki / "ca.crt").read_bytes())
-    assert restorable(saved, home) == saved
-    rejoin.replace_keys(home, ("ca",))
-    [bundle] = restorable(saved, home).values()
-    assert json.loads(bundle)["data"] == {"ca.crt": (home.pki / "ca.crt").read_text()}

@@ -13,7 +13,6 @@ import orjson
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.machines import tokens
 from minik8s.cluster.operations._rewrites import localize, userfiles
@@ -40,7 +39,6 @@ _JOIN_CREDENTIAL = re.compile(
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _KUBECONFIG_CA = re.compile(r'(certificate-authority-data"?: ?"?)[\w+/=]+')
 _ENCRYPTED = b"k8s:enc:"
-_PROTOBUF = b"k8s\0"
 _CORRUPT = (ValueError, LookupError, TypeError, AttributeError)
 
 
@@ -64,10 +62,7 @@ class DerivedObjects:
         names = {*_BUNDLES, _CLUSTER_INFO}
         prefixes = (_SECRETS, _NAMESPACES)
         keys = [key for key in self._values if key in names or _is_root_ca(key) or key.startswith(prefixes)]
-        selected = {key: self._values[key] for key in keys}
-        with contextlib.suppress(ClusterError):  # those that stay encrypted are left to the controllers
-            selected |= localize.transform(selected, dict.fromkeys(selected, b""), self._spec, self._home)
-        return selected
+        return localize.as_json({key: self._values[key] for key in keys}, self._spec, self._home)
 
     def are_of_other_keys(self) -> bool:
         """Return whether the objects were written under another CA, or may have been. A renewal keeps a CA's key."""
@@ -84,11 +79,7 @@ class DerivedObjects:
 
     def has_unreadable_tokens(self) -> bool:
         """Return whether there may be tokens in Secrets that only an API server can change."""
-        secrets = (value for key, value in self._plain.items() if key.startswith(_SECRETS))
-        return any(
-            value.startswith(_ENCRYPTED) or (value.startswith(_PROTOBUF) and TOKEN_TYPE.encode() in value)
-            for value in secrets
-        )
+        return any(value.startswith(_ENCRYPTED) for key, value in self._plain.items() if key.startswith(_SECRETS))
 
     def changes(self) -> dict[str, bytes | None]:
         """Return the values that must change, by key. None deletes one. A cluster without a CA has none."""
@@ -102,15 +93,13 @@ class DerivedObjects:
         changed |= {key: orjson.dumps(self._root_ca(key)) for key in self._missing_root_cas()}
         stored = {key: self._values.get(key, b"") for key in changed}
         changes: dict[str, bytes | None] = {**changed, **localize.transform(stored, changed, self._spec, self._home)}
-        is_opaque = self._plain.get(_AUTHENTICATION, b"").startswith((_ENCRYPTED, _PROTOBUF))
-        if is_opaque and self.are_of_other_keys():
-            changes[_AUTHENTICATION] = None  # an API server only ever adds CAs to it, but creates it again
+        if self.are_of_other_keys():  # an API server creates the first again, and `token create` the second
+            republished = (_AUTHENTICATION, _CLUSTER_INFO)
+            changes |= {key: None for key in republished if self._plain.get(key, b"").startswith(_ENCRYPTED)}
         return changes
 
     def _derived(self, key: str, value: bytes) -> Object | None:
         """Return an object as it must be, or None if it is so."""
-        if _is_root_ca(key) and value.startswith(_PROTOBUF):  # upstream's API server reads JSON too
-            return None if self._pem("ca").encode() in value else self._root_ca(key)
         obj: Object = orjson.loads(value)
         data = obj.get("data") or {}
         if _is_root_ca(key):

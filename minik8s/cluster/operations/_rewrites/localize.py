@@ -35,6 +35,7 @@ _POD_CIDR = re.compile(rb'"podCIDR":("\d+\.\d+\.)')
 _NODE_ADDRESS = re.compile(rb'"address":("\d+\.\d+\.)')
 _POD_CIDR6 = re.compile(rb'("fd00:10:\d+:)')
 _ENCRYPTED = b"k8s:enc:"
+_PROTOBUF = b"k8s\0"
 _CORRUPT = (ValueError, LookupError, TypeError, AttributeError)
 
 
@@ -71,7 +72,7 @@ def without_other_planes(values: Mapping[str, bytes], spec: Spec, home: Home) ->
     try:
         config_map = orjson.loads(_decrypted(values, (key,), spec, home)[key])
         others = [plane for plane in controlplanes.parse(config_map) if plane.name != machine.name(spec)]
-    except _CORRUPT:  # there is no list, or upstream's API server wrote it as protobuf
+    except _CORRUPT:  # there is no list
         return {}
     for plane in others:
         del config_map["data"][plane.name]
@@ -93,7 +94,27 @@ def volumes(values: Mapping[str, bytes], spec: Spec, home: Home) -> list[Volume]
 
 def _decrypted(values: Mapping[str, bytes], prefixes: tuple[str, ...], spec: Spec, home: Home) -> dict[str, bytes]:
     selected = {key: value for key, value in values.items() if key.startswith(prefixes)}
-    return selected | transform(values, dict.fromkeys(selected, b""), spec, home)
+    return _decoded(selected | transform(values, dict.fromkeys(selected, b""), spec, home))
+
+
+def as_json(values: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes]:
+    """Return stored values in JSON. They stay encrypted if the keys for that are not known here."""
+    plain = dict(values)
+    with contextlib.suppress(ClusterError):
+        plain |= transform(values, dict.fromkeys(values, b""), spec, home)
+    return _decoded(plain)
+
+
+def _decoded(values: dict[str, bytes]) -> dict[str, bytes]:
+    """Convert what upstream's API server stored in protobuf to JSON, which it reads too."""
+    encoded = {key: b64encode(value).decode() for key, value in values.items() if value.startswith(_PROTOBUF)}
+    if not encoded:
+        return values
+    command = [sys.executable, "-P", "-m", "minik8s.apiserver.protobuf._offline"]
+    process = programs.run(command, stdin=orjson.dumps(encoded), env=control.environment())
+    if process.code:
+        raise ClusterError(f"cannot decode the cluster's objects: {process.last_error}")
+    return values | {key: orjson.dumps(obj) for key, obj in orjson.loads(process.stdout).items()}
 
 
 def transform(stored: Mapping[str, bytes], new: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes]:
