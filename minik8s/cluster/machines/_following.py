@@ -165,7 +165,7 @@ class _SettingsFollower:
         else:
             shared = await tokens.read_workers_settings(self._client, config)
         digest = sharedsettings.digest(shared)
-        if sharedsettings.news(spec, shared):
+        if sharedsettings.changed_settings(spec, shared):
             await self._adopt_in_turn(spec, shared)
         if not shared or not config:
             return
@@ -193,7 +193,9 @@ class _SettingsFollower:
 
     async def _adopt_in_turn(self, spec: Spec, shared: sharedsettings.Shared) -> None:
         is_worker = not machine.is_control_plane(spec)
-        async with contextlib.nullcontext(True) if is_worker else sharedsettings.turn(spec, self._home) as has_turn:
+        async with (
+            contextlib.nullcontext(True) if is_worker else sharedsettings.restart_lock(spec, self._home) as has_turn
+        ):
             if not has_turn:
                 _give_way()
             try:
@@ -214,7 +216,7 @@ def _adopt(home: Home, spec: Spec, shared: sharedsettings.Shared) -> None:
     with home.locked(_give_way):
         if Spec.load(home) != spec:  # then `shared` may be older than the spec
             _give_way()
-        news = sharedsettings.news(spec, shared)
+        news = sharedsettings.changed_settings(spec, shared)
         sharedsettings.apply(spec, home, news)
         log.info("adopted the cluster's settings: %s", ", ".join(news))
 

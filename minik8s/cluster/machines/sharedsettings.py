@@ -37,8 +37,8 @@ _FLAGS = "flags."
 _PLAIN = [name for name in machine.CLUSTER_SETTINGS if name not in ("flags", EXTERNAL_ETCD)]
 _FOR_WORKERS = ("flags.kubelet", "flags.proxy", *(name for name in _PLAIN if name not in ("hosts", "snapshots")))
 _TIMEOUT = 3.0
-_TURN_KEY = base64.b64encode(b"/minik8s/settings-turn").decode()
-#: Seconds after which the turn of a control plane that has died ends.
+_LOCK_KEY = base64.b64encode(b"/minik8s/settings-turn").decode()
+#: Seconds after which the restart lock of a control plane that has died is free.
 TURN_SECONDS = 100
 
 #: Setting -> its value, None if it is not set. Each component's flags are a setting, ``flags.COMPONENT``.
@@ -65,7 +65,7 @@ def export(spec: Spec) -> Shared:
     shared: Shared = {name: spec.settings.get(name) for name in _PLAIN}
     shared["hosts"] = [host for host in spec.settings.get("hosts", ()) if host != machine.address(spec)]
     shared["snapshots"] = spec.settings.get("snapshots") or None
-    shared[EXTERNAL_ETCD] = flagfiles.pack(flags_of(**spec.settings.get("store-elsewhere", {})))
+    shared[EXTERNAL_ETCD] = flagfiles.pack(flags_of(**spec.store.flags))
     for component in MODULES:
         shared[_FLAGS + component] = flagfiles.pack(spec.settings.get("flags", {}).get(component, ()))
     return shared
@@ -83,7 +83,7 @@ def edits(spec: Spec) -> Shared:
     return {name: value for name, value in export(spec).items() if name in synced and digest(value) != synced[name][1]}
 
 
-def news(spec: Spec, shared: Shared) -> Shared:
+def changed_settings(spec: Spec, shared: Shared) -> Shared:
     """Return those of the cluster's settings that changed since this machine last agreed with them."""
     synced = spec.settings.get("synced", {})
     return {name: value for name, value in shared.items() if name not in synced or digest(value) != synced[name][0]}
@@ -166,7 +166,7 @@ async def read(spec: Spec, home: Home, urls: Collection[str] = ()) -> Held:
         [entry] = response["kvs"]
         has_key = (home.pki / "ca.key").exists()
         plain = uploadcerts.decrypt(_cipher_key(home), entry["value"]) if has_key else None
-        if plain is None and spec.has_external_etcd:
+        if plain is None and url in spec.store.external_urls:
             raise ClusterError(
                 f"the etcd at {url} belongs to a cluster with another CA. To add this machine to it, run "
                 "'mk8s token create --control-plane --print-join-command' on one of its control planes. "
@@ -216,18 +216,18 @@ async def answering_url(spec: Spec, home: Home) -> str:
     """Return the first endpoint of this machine's store that has a quorum. Raises StoreUnavailable."""
     for url in machine.store_urls(spec):
         with contextlib.suppress(StoreUnavailable):
-            await _call(spec, home, url, "kv/range", {"key": _TURN_KEY})
+            await _call(spec, home, url, "kv/range", {"key": _LOCK_KEY})
             return url
     raise StoreUnavailable(f"the store's JSON gateway does not answer at {', '.join(machine.store_urls(spec))}")
 
 
 @contextlib.asynccontextmanager
-async def turn(spec: Spec, home: Home) -> AsyncIterator[bool]:
+async def restart_lock(spec: Spec, home: Home) -> AsyncIterator[bool]:
     """Try to be the only control plane that restarts its components during the block, and yield whether it is."""
     url = await answering_url(spec, home)
     lease = (await _call(spec, home, url, "lease/grant", {"TTL": TURN_SECONDS}))["ID"]
-    is_free = {"key": _TURN_KEY, "target": "MOD", "result": "EQUAL", "mod_revision": "0"}
-    request = {"compare": [is_free], "success": [{"request_put": {"key": _TURN_KEY, "lease": lease}}]}
+    is_free = {"key": _LOCK_KEY, "target": "MOD", "result": "EQUAL", "mod_revision": "0"}
+    request = {"compare": [is_free], "success": [{"request_put": {"key": _LOCK_KEY, "lease": lease}}]}
     try:
         yield bool((await _call(spec, home, url, "kv/txn", request)).get("succeeded"))
     finally:
@@ -240,7 +240,7 @@ def _cipher_key(home: Home) -> str:
 
 def store_client(spec: Spec, home: Home, url: str) -> Client:
     """Return a client of the store's JSON gateway, with the API server's credentials."""
-    files = spec.settings.get("store-elsewhere") or {
+    files = spec.store.flags or {
         "etcd_cafile": home.pki / "etcd/ca.crt",
         "etcd_certfile": home.pki / "apiserver-etcd-client.crt",
         "etcd_keyfile": home.pki / "apiserver-etcd-client.key",

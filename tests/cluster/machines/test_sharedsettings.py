@@ -105,7 +105,7 @@ def test_a_joined_control_plane_gets_the_flags_their_files_and_the_names(first: 
     assert {"api.example", "192.0.2.2"} <= names
     assert "192.0.2.1" not in names, "another machine may get the first one's address"
     assert not sharedsettings.edits(second)
-    assert not sharedsettings.news(second, shared)
+    assert not sharedsettings.changed_settings(second, shared)
     assert not controlplanes.own(joined.local_view(second)).bridged
 
 
@@ -176,12 +176,12 @@ async def test_the_store_merges_edits_and_opens_only_to_the_clusters_ca(
     merged = await sharedsettings.publish(first, first_home, edits)
     assert merged == shared | edits | {"validity": 7200.0}, "the first machine's stale validity is not published"
 
-    async with sharedsettings.turn(first, first_home) as has_turn:
+    async with sharedsettings.restart_lock(first, first_home) as has_turn:
         assert has_turn
         for _ in range(2):
-            async with sharedsettings.turn(second, second_home) as has_turn_too:
+            async with sharedsettings.restart_lock(second, second_home) as has_turn_too:
                 assert not has_turn_too
-    async with sharedsettings.turn(second, second_home) as is_next:
+    async with sharedsettings.restart_lock(second, second_home) as is_next:
         assert is_next
 
     async with etcd.client() as client:
