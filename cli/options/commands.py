@@ -62,7 +62,7 @@ def _attributes(lines: str | None) -> dict[str, Any]:
 
 def _local_types() -> dict[str, dict[str, Any]]:
     """Return the attributes of each local command's type, and of the types that several of them satisfy."""
-    lines = {"NameOptions": COMMANDS["node add"].flags, "ClusterFlags": CLUSTER, "FaultFlags": FAULTS}
+    lines = {"NameOptions": COMMANDS["token list"].flags, "ClusterFlags": CLUSTER, "FaultFlags": FAULTS}
     for command in COMMANDS.values():
         if command.description:
             name = _LOCAL_NAMES.get(command.name, f"{command.name.title().replace(' ', '').replace('-', '')}Options")

@@ -295,7 +295,7 @@ machine's own address; needs --listen
         "local.nodes:add",
         "Add a node on this machine to a running cluster",
         description="Add a node on this machine to a running cluster, and wait until it is Ready.",
-        flags=_NAME,
+        flags=_NAME + _LIST_PHASES,
     ),
     Command(
         "node remove",
@@ -304,7 +304,7 @@ machine's own address; needs --listen
         description="Drain a node, remove it from the running cluster, and delete its data from this machine. "
         "Given a node of a lost machine, remove that machine, with its store members and its other nodes.",
         argument="node='' <NODE>:",
-        flags=f"""{_NAME}
+        flags=f"""{_NAME}{_LIST_PHASES}
         --force=false: remove it even if it holds volumes, whose data is lost
         --timeout='2m' <DURATION>: how long to wait for the drain (default: 2m)
         """,
@@ -334,8 +334,9 @@ machine's own address; needs --listen
         description="Join this machine to a cluster on another machine. "
         "Without an address, resume the node that joined earlier.",
         argument="server=None <ADDRESS:PORT>: address of the cluster's API server",
-        flags="""
+        flags=f"""
         --name='default': name of the cluster (default: default)
+        {_LIST_PHASES}
         --token=None: bootstrap token from mk8s token create
         --discovery-token-ca-cert-hash=[] <sha256:HASH>: expected hash of the cluster CA's public key
         --control-plane=false: also run the control plane, and a store member unless etcd is external

@@ -83,6 +83,11 @@ class Home:
         return own if own.exists() else self.kubeconfig
 
     @property
+    def unverified_restore(self) -> Path:
+        """The workloads that a restore into the stopped cluster brought back, until ``up`` has waited for them."""
+        return self.run / "restored.json"
+
+    @property
     def containerd(self) -> Path:
         """The directory of the cluster's own containerd, with its images and containers."""
         return self.path / "containerd"

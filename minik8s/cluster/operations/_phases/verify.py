@@ -65,51 +65,54 @@ def traffic(journal: Journal, progress: Progress) -> Phase:
     """Return the phase that runs ``doctor``'s probe on this machine's nodes, if :func:`workloads` saw ready pods."""
 
     def verify() -> None:
-        from minik8s.cluster.operations import probe  # slow to import
-
-        if not journal.facts.get(_FACT, {}).get("ready"):
-            return
-        provider = provider_of(journal.home)
-        report = probe.run(provider, timeout=STALL_TIMEOUT, nodes=provider.spec.node_names, outside_names=False)
-        if report.leftover:
-            progress.note(report.leftover)
-        if report.failure:
-            raise ClusterError(f"the cluster runs, but fails a check of mk8s doctor: {report.failure}")
-        skipped = ", ".join(result.step for result in report.skipped)
-        progress.done(f"the checks of mk8s doctor pass (not tried: {skipped or 'none'})")
+        if journal.facts.get(_FACT, {}).get("ready"):
+            probe_nodes(journal.home, progress)
 
     return Phase("verify-traffic", "send requests between test pods", verify, changes_cluster=False)
+
+
+def probe_nodes(home: Home, progress: Progress) -> None:
+    from minik8s.cluster.operations import probe  # slow to import
+
+    provider = provider_of(home)
+    report = probe.run(provider, timeout=STALL_TIMEOUT, nodes=provider.spec.node_names, outside_names=False)
+    if report.leftover:
+        progress.note(report.leftover)
+    if report.failure:
+        raise ClusterError(f"the cluster runs, but fails a check of mk8s doctor: {report.failure}")
+    skipped = ", ".join(result.step for result in report.skipped)
+    progress.done(f"the checks of mk8s doctor pass (not tried: {skipped or 'none'})")
 
 
 def baseline(pods: list[Object], nodes: Collection[str], earlier: Baseline | None = None) -> Baseline:
     """Describe the ready pods on ``nodes`` that a restart must bring back, with those of an ``earlier`` attempt."""
     lasting = [pod for pod in pods if pod["spec"].get("restartPolicy", "Always") == "Always"]
     ready = _count_ready(lasting, nodes) | Counter(earlier["ready"] if earlier else {})
-    containers = {container for pod in lasting for container in _containers(pod)}
-    return {"ready": dict(ready), "containers": sorted(containers.union(earlier["containers"] if earlier else ()))}
+    running = {container for pod in lasting for container in containers(pod)}
+    return {"ready": dict(ready), "containers": sorted(running.union(earlier["containers"] if earlier else ()))}
 
 
 def missing(before: Baseline, pods: list[Object], nodes: Collection[str]) -> list[str]:
     """Return the workloads with fewer ready pods than ``before``. One that has fewer pods by now needs only those."""
     stale = set(before["containers"])
-    ready = _count_ready((pod for pod in pods if stale.isdisjoint(_containers(pod))), nodes)
+    ready = _count_ready((pod for pod in pods if stale.isdisjoint(containers(pod))), nodes)
     local = [pod for pod in pods if pod["spec"].get("nodeName") in (None, *nodes) and not meta.is_deleting(pod)]
-    existing = Counter(map(_workload, local))
+    existing = Counter(map(workload, local))
     return sorted(name for name, count in before["ready"].items() if ready[name] < min(count, existing[name]))
 
 
 def _count_ready(pods: Iterable[Object], nodes: Collection[str]) -> Counter[str]:
     local = (pod for pod in pods if pod["spec"].get("nodeName") in nodes and not meta.is_deleting(pod))
-    return Counter(_workload(pod) for pod in local if meta.condition_is_true(pod, "Ready"))
+    return Counter(workload(pod) for pod in local if meta.condition_is_true(pod, "Ready"))
 
 
-def _workload(pod: Object) -> str:
+def workload(pod: Object) -> str:
     owner = meta.controller_of(pod)
     name = f"{owner['kind'].lower()}/{owner['name']}" if owner and owner["kind"] != "Node" else f"pod/{meta.name(pod)}"
     return f"{name} -n {meta.namespace(pod)}"
 
 
-def _containers(pod: Object) -> list[str]:
+def containers(pod: Object) -> list[str]:
     statuses = pod.get("status", {}).get("containerStatuses") or []
     running = [(status, status.get("state", {}).get("running")) for status in statuses]
     return [f"{status.get('containerID')} {state.get('startedAt')}" for status, state in running if state]
@@ -130,11 +133,15 @@ async def _await_ready(home: Home, before: Baseline, progress: Progress) -> None
             if deadline.expired:
                 break
             progress.update(f"waiting for {waiting[0]}" + (f" and {len(waiting) - 1} more" if waiting[1:] else ""))
+    raise not_ready(waiting, deadline)
+
+
+def not_ready(waiting: list[str], deadline: Deadline) -> ClusterError:
     lines = [f"these workloads were ready before, and are not after {deadline}; to see why:"]
     lines += [f"  mk8s why {name}" for name in waiting[:_LISTED]]
     if waiting[_LISTED:]:
         lines.append(f"  and {len(waiting) - _LISTED} more")
-    raise ClusterError("\n".join(lines))
+    return ClusterError("\n".join(lines))
 
 
 async def _pods(home: Home) -> list[Object]:

@@ -373,12 +373,12 @@ class ComposeProvider(Provider):
         self._remove_pods(node)
         self._on_host("rm", "-rf", "--one-file-system", f"/pods/{node}", f"/pods/{node}.lock")
         with self.project.engine() as api:
-            for service in plan.services_of(node):
+            for service in containers.keys() & plan.services_of(node):  # an earlier attempt may have removed some
                 api.remove_container(containers[service]["Id"])
             if node not in plan.DECLARED_NODES:
                 self._issue_credentials()  # in a container that no longer mounts the node's
                 for service in plan.services_of(node):
-                    api.remove_volume(f"{self.project.name}_pki-{service}")
+                    api.remove_volume(f"{self.project.name}_pki-{service}", force=True)
 
     def set_nodes(self, nodes: list[str]) -> None:
         """Write these nodes into the project's files, without starting or stopping any."""

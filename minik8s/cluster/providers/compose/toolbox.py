@@ -20,6 +20,7 @@ from typing import Any
 import orjson
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.providers.compose._project import Project, engine_socket, mount_at
 from minik8s.cluster.state.home import Home
@@ -145,6 +146,11 @@ def _prepare(spec: Spec, pods: Path) -> None:
             pki = Pki(home.pki)
             pki.authority("etcd/ca", "etcd-ca")
             pki.ensure(Request("apiserver-etcd-client", "kube-apiserver-etcd-client", client=True, authority="etcd/ca"))
+            with contextlib.suppress(ClusterError):  # a restore must be able to replace a damaged CA
+                pki.authority("ca", "kubernetes")
+                pki.ensure(Request("admin", "kubernetes-admin", ("system:masters",), client=True))
+                access = kubeconfig.Access(spec.name, "https://apiserver-lb:6443", "admin", "admin")
+                kubeconfig.save(home.own_kubeconfig, kubeconfig.render(access, pki))
 
 
 def copy_authorities(source: Path, target: Path) -> None:
