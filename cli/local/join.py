@@ -52,6 +52,8 @@ def join(argv: list[str]) -> int:
         parser.error("--token and --discovery-token-ca-cert-hash are both required, to authenticate the cluster")
     if options.control_plane != bool(options.certificate_key):
         parser.error("--control-plane and --certificate-key must be used together")
+    if options.dry_run and not options.server:
+        parser.error("--dry-run needs the cluster's address")
     return _run_reporting_errors(_join, options)
 
 
@@ -71,6 +73,9 @@ def _join(options: JoinFlags) -> None:
         requested.certificate_key = options.certificate_key
         requested.labels = options.node_label
         requested.taints = options.node_taint
+        if options.dry_run:
+            joining.dry_run(requested, progress)
+            return
         spec = joining.join(requested, progress)
         overlaps.report(spec, progress)
         if options.boot:

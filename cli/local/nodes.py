@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import sys
 from collections.abc import Callable
@@ -11,9 +10,7 @@ from typing import TYPE_CHECKING, Any
 from minik8s.cli.root import run
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle.up import add_node
-from minik8s.cluster.operations.nodes import membership, nodecopy
-from minik8s.cluster.planning import machine
+from minik8s.cluster.operations.nodes import membership, nodecopy, resizing
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
@@ -21,7 +18,13 @@ from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import NameOptions, NodeCpOptions, NodeRemoveOptions, NodeShellOptions
+    from minik8s.cli.options.commands import (
+        NameOptions,
+        NodeAddOptions,
+        NodeCpOptions,
+        NodeRemoveOptions,
+        NodeShellOptions,
+    )
 
 
 def add(argv: list[str]) -> int:
@@ -56,10 +59,10 @@ def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOpti
         return 1
 
 
-def _add(home: Home, options: NameOptions) -> int:
-    node = add_node(home, Progress())
+def _add(home: Home, options: NodeAddOptions) -> int:
     can_start_it = selection.CLONE_VARIABLE not in os.environ
-    print(f"node/{node} {'added' if can_start_it else 'declared'}")
+    for node in resizing.add(home, Progress(), dry_run=options.dry_run):
+        print(f"node/{node} {'added' if can_start_it else 'declared'}")
     return 0
 
 
@@ -71,30 +74,13 @@ def _copy(home: Home, options: NodeCpOptions) -> int:
 
 
 def _remove(home: Home, options: NodeRemoveOptions) -> int:
-    """Drain a node and remove it. An unreachable node of another machine is only deleted from the API."""
-    provider = provider_of(home)
-    if not provider.spec.host_is_node:
-        provider.require_resizable()
-    elif machine.is_control_plane(provider.spec):
-        provider.require_running()
-    else:
-        raise ClusterError("this machine is a worker: run this on a control plane, or mk8s down to leave the cluster")
     node = options.node.removeprefix("node/")
-    if asyncio.run(membership.is_unreachable_remote(home, node)):
-        for removed in asyncio.run(membership.delete_node(home, node)) or [f"machine {node}"]:
-            print(f"{removed} removed")
-        return 0
 
-    claims = asyncio.run(membership.volumes(home, node))
-    if claims and not options.force:
-        raise ClusterError(
-            f"{node} holds the data of {', '.join(claims)}: delete these claims first, or lose the data with --force"
-        )
+    def drain() -> None:
+        flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
+        if run("drain", [node, *flags, f"--kubeconfig={provider_of(home).kubeconfig}"], uses_kuberc=False):
+            raise ClusterError(f"{node} could not be drained, and was not removed")
 
-    flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
-    if run("drain", [node, *flags, f"--kubeconfig={provider.kubeconfig}"], uses_kuberc=False):
-        raise ClusterError(f"{node} was not removed; mk8s uncordon {node} makes it schedulable again")
-    membership.remove(home, node)
-    asyncio.run(membership.delete_node(home, node))
-    print(f"node/{node} removed")
+    for removed in resizing.remove(home, node, drain, Progress(), force=options.force, dry_run=options.dry_run):
+        print(f"{removed} removed")
     return 0

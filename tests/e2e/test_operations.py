@@ -4,6 +4,7 @@ Afterwards a cluster with a volume and a fail-closed webhook serves as before, o
 A seed draws the sample. ``MK8S_OPERATION_FAULTS=all`` runs every case, and a number is another seed.
 """
 
+import contextlib
 import itertools
 import json
 import os
@@ -15,9 +16,13 @@ from base64 import b64encode
 import pytest
 
 from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.operations.nodes import rejoin
+from minik8s.cluster.operations.recovery import datadirs, repair
 from minik8s.cluster.planning.parts import Request
-from tests.e2e.conftest import start_and_purge
+from tests.cluster.machines.lan import Lan
+from tests.e2e.fault_scenarios import SCENARIOS
 from tests.e2e.faultyphase import INJECTED
+from tests.e2e.machines import OnLan
 from tests.e2e.running import ROOT, eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long, pytest.mark.timeout(900)]
@@ -25,11 +30,12 @@ pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long, pytest.ma
 #: Command -> its phases.
 OPERATIONS = {
     "rotate-ca": "stop,revoke,keys,derive,start,tokens,machines,verify-workloads,verify-traffic",
-    "snapshot restore saved": "write",
-    "backup restore {folder}/saved.tgz --replace": "unpack,derive,stop,set-aside,move-in,clean-up",
+    "snapshot restore saved": "write,verify-workloads",
+    "backup restore {folder}/saved.tgz --replace": "unpack,derive,record-workloads,stop,set-aside,move-in,clean-up",
     "up --config {folder}/cluster.yaml": "settings,end-faults,launch,wait,verify-workloads",
     "up": "launch,wait",  # of the stopped cluster
     "upgrade": "supervisor,components,verify-workloads",
+    **{name: phases for name, (_, phases) in SCENARIOS.items()},
 }
 CASES = [
     pytest.param(command, phase, fault, id=f"{command.split()[0]}-{phase}-{fault}")
@@ -102,20 +108,37 @@ def registration(tls):
 
 
 @pytest.fixture(scope="module")
-def guarded(tmp_path_factory):
+def lan():
+    with Lan("operations", "second") as lan:
+        yield lan
+
+
+@pytest.fixture(scope="module")
+def guarded(tmp_path_factory, lan):
     folder = tmp_path_factory.mktemp("operations")
     pki = Pki(folder)
     pki.authority("ca", "hook")
     pki.ensure(Request("hook", "hook", sans=("hook.default.svc",), server=True))
-    for cluster in start_and_purge(folder / "home", "operations"):
+    cluster = OnLan(lan, "operations", folder / "home")
+    try:
         cluster.up()
-        eventually(lambda cluster=cluster: cluster.apply(*workload(folder)), "the account default exists")
+        eventually(lambda: cluster.apply(*workload(folder)), "the account default exists")
         cluster.kubectl("wait", "--for=condition=Ready", "pod/hook", "--timeout=5m", timeout=300)
         cluster.kubectl("exec", "hook", "--", "sh", "-c", "echo kept >/data/file")
         cluster.apply(registration(folder))
         cluster.mk8s("snapshot", "save", "saved", "--name", cluster.name)
         cluster.mk8s("backup", "save", str(folder / "saved.tgz"), "--name", cluster.name)
         yield cluster
+    finally:
+        cluster.down("--purge")
+
+
+@pytest.fixture
+def scenario(guarded, lan, command):
+    """Yield the machine on which a command runs, and its arguments."""
+    plain = contextlib.nullcontext((guarded, [word.format(folder=guarded.parent.parent) for word in command.split()]))
+    with SCENARIOS[command][0](guarded, lan) if command in SCENARIOS else plain as (machine, arguments):
+        yield machine, [*arguments, "--name", machine.name]
 
 
 def assert_serves(cluster):
@@ -125,31 +148,59 @@ def assert_serves(cluster):
     eventually(cluster.healthy, "the cluster is healthy", 120)
 
 
+def test_a_rotation_that_an_earlier_release_left_halfway_is_finished(guarded):
+    """That release kept no journal, and deleted the CAs' ConfigMaps before it replaced the keys one by one."""
+    guarded.down()
+    contents = repair.newest_of_quorum(guarded.home, guarded.spec)
+    deleted = [key for key in contents.values if key.endswith(("/kube-root-ca.crt", "-apiserver-authentication"))]
+    datadirs.rebuild(guarded.home, guarded.spec, contents.source, dict.fromkeys(deleted), rewinds=True)
+    rejoin.replace_keys(guarded.home, ("ca",))
+
+    guarded.mk8s("rotate-ca", "--name", guarded.name, timeout=600)
+
+    assert_serves(guarded)
+    assert guarded.get("configmap", "kube-root-ca.crt")["data"]["ca.crt"] == (guarded.home.pki / "ca.crt").read_text()
+
+
 @pytest.mark.parametrize(("command", "phase", "fault"), CASES if SEED == "all" else SAMPLE)
-def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(guarded, command, phase, fault):
+def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(guarded, scenario, command, phase, fault):
     folder = guarded.parent.parent
     flags = guarded.spec.settings.get("flags", {})
     (folder / "cluster.yaml").write_text(json.dumps({"flags": {"apiserver": {"max-requests-inflight": next(_limits)}}}))
-    arguments = [*(word.format(folder=folder) for word in command.split()), "--name", guarded.name]
-    faulty = [sys.executable, "-m", "tests.e2e.faultyphase", fault, phase, OPERATIONS[command], *arguments]
+    machine, arguments = scenario
+    faulty = [
+        *machine.prefix,
+        sys.executable,
+        "-m",
+        "tests.e2e.faultyphase",
+        fault,
+        phase,
+        OPERATIONS[command],
+        *arguments,
+    ]
 
     if command == "up":
         guarded.down()
-    done = subprocess.run(faulty, cwd=ROOT, env=guarded.environment, capture_output=True, text=True, check=False)
+    done = subprocess.run(faulty, cwd=ROOT, env=machine.environment, capture_output=True, text=True, check=False)
 
     assert INJECTED in done.stdout, done.stdout + done.stderr
     assert done.returncode
     assert "Traceback" not in done.stderr
-    must_repeat = not guarded.home.exists() or any("repeat it" in text for text in guarded.status()["problems"])
-    if fault == "fail":
+    must_repeat = not machine.home.exists() or any("repeat it" in text for text in machine.status()["problems"])
+    if fault == "fail" and not machine.home.path.exists():  # as before a join
+        assert machine is not guarded
+        assert "the changes were undone" in done.stderr
+    elif fault == "fail":
         assert must_repeat == ("repeat the command" in done.stderr)
     if must_repeat:
-        guarded.mk8s(*arguments, timeout=600)
+        machine.mk8s(*arguments, timeout=600)
     elif command == "up" and "the started processes were stopped" in done.stderr:  # as it was before
         guarded.up()
     elif command.startswith("up"):
         assert guarded.spec.settings.get("flags", {}) == flags
-    is_restored = command.startswith("backup") and fault == "kill" and phase not in ("unpack", "derive")
+    is_restored = (
+        command.startswith("backup") and fault == "kill" and phase not in ("unpack", "derive", "record-workloads")
+    )
     if is_restored:  # and so stopped
-        guarded.up()
+        assert "the restored workloads are ready" in guarded.up().stdout
     assert_serves(guarded)

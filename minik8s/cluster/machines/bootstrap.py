@@ -26,7 +26,7 @@ from minik8s.cluster.machines import (
     wireguard,
 )
 from minik8s.cluster.machines.tokens import read_network_config, read_workers_settings
-from minik8s.cluster.planning import joined, machine
+from minik8s.cluster.planning import joined
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, JoinedSettings, Spec, others
 from minik8s.componentbase import wait
@@ -147,8 +147,7 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
                     f"replaces it, first run 'mk8s node remove {plane.name}' on another control plane"
                 )
         planes.sort(key=lambda plane: plane.address != joined_settings["first"])  # that one is known to be alive
-        is_external = spec.has_external_etcd
-        urls = machine.store_urls(spec) if is_external else [url for plane in planes for url in plane.members.values()]
+        urls = spec.store.external_urls or [url for plane in planes for url in plane.members.values()]
         held = await sharedsettings.read(spec, home, urls) if urls else None
         if held is None or held.settings is None:
             raise ClusterError("the cluster does not hold its settings yet: run mk8s upgrade on its control planes")
@@ -158,7 +157,7 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
         if name not in keyfiles.AUTHORITIES:
             (home.pki / f"{name}.{suffix}").unlink()
     joinedhost.ensure_certificates(spec, home)
-    if is_external:
+    if not spec.store.members:
         joined_settings["votes"] = True  # it has no member to promote
         return
     joined_settings["store"] = held.url

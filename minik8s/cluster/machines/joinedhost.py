@@ -20,7 +20,7 @@ from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs, statefile
 from minik8s.kubeclient import Client, Config
 
-_NETWORK_CONFIG_MAP = "minik8s-network"
+NETWORK_CONFIG_MAP = "minik8s-network"
 
 
 def ensure_certificates(spec: Spec, home: Home) -> list[str]:
@@ -70,7 +70,7 @@ async def adopt_renewed_authority(spec: Spec, home: Home) -> bool:
     if trusted is None or not certificates.is_authority_due(trusted):
         return True
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="minik8s-keeper") as client:
-        config_map = await client.resource("v1", "configmaps").get(_NETWORK_CONFIG_MAP, "kube-system")
+        config_map = await client.resource("v1", "configmaps").get(NETWORK_CONFIG_MAP, "kube-system")
     try:
         offered = x509.load_pem_x509_certificate(config_map["data"].get("ca", "").encode())
     except ValueError:  # control planes of earlier releases publish none

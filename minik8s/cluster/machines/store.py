@@ -83,6 +83,9 @@ async def add(home: Home, store_url: str, peer_url: str) -> str:
     Return the other members in the form of ``--initial-cluster``.
     """
     async with client(home, store_url) as store:
+        for member in await _list_members(store):
+            if member["peerURLs"] == [peer_url] and not member.get("name"):  # left by a join that never started it
+                await _member_call(store, "remove", ID=member["ID"])
         response = await _add(store, peer_url, as_learner=True)
     entries = []
     for member in response["members"]:

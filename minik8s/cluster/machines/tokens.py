@@ -28,7 +28,7 @@ from minik8s.kubeclient import ApiError, Client, Config
 
 GROUP = "system:bootstrappers:kubeadm:default-node-token"
 #: The ConfigMap with the cluster's network configuration, and the digest of its settings.
-NETWORK = joinedhost._NETWORK_CONFIG_MAP
+NETWORK = joinedhost.NETWORK_CONFIG_MAP
 #: The Secret with the workers' settings, whose flags and files may hold credentials.
 SETTINGS = "minik8s-settings"
 #: Seconds; enough for another controller manager to take over from a lost one.
@@ -73,7 +73,7 @@ def joinable(spec: Spec) -> str:
             "create it without these fields, and choose its addresses with --subnet"
         )
     hosts = spec.settings.get("hosts", [])
-    host = machine.address(spec) if spec.admits_control_planes else next(iter(hosts), "")
+    host = spec.role.store_address or next(iter(hosts), "")
     if not host:
         raise ClusterError(
             "no other machine reaches this cluster yet: "

@@ -6,7 +6,9 @@ from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase, nothing
 from minik8s.cluster.operations._phases.start import Extras, Start
 from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Provider, Startup
+from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Compose, Creator, Joined, Kubeadm, Origin, OwnStore, Standalone, Worker
 
 
@@ -86,6 +88,14 @@ def sharing(start: Start, journal: Journal) -> Extras:
         after_launch=[catch_up] if isinstance(spec.role, Creator) else [],  # one that joined must first be a voter
         once_usable=[Phase("publish", "give the other machines the settings that changed here", publish)],
     )
+
+
+def finish_restore(home: Home, progress: Progress) -> None:
+    """Verify the workloads of a cluster that has started for the first time since a restore."""
+    if home.unverified_restore.exists():
+        from minik8s.cluster.operations.recovery import restored
+
+        restored.verify_recorded(home, progress)
 
 
 def start_of(provider: Provider, startup: Startup) -> Start:

@@ -41,7 +41,10 @@ def up(options: UpOptions, progress: Progress) -> Result:
     """
     home = Home(options.name, options.parent)
     with runner.locked(home, progress, dry_run=options.dry_run):
-        return _placement.place(options, home, progress, _run)
+        result = _placement.place(options, home, progress, _run)
+        if not options.dry_run:
+            _extras.finish_restore(home, progress)
+    return result
 
 
 def _run(startup: Startup, provider: Provider | None = None) -> Result:

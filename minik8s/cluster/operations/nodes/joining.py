@@ -8,6 +8,7 @@ import re
 import socket
 import time
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -19,6 +20,9 @@ from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, storepeers, wireguard
 from minik8s.cluster.machines.supervisor import MODULE
+from minik8s.cluster.operations._phases import runner, verify
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
 from minik8s.cluster.operations.nodes import rejoin, settingssync
@@ -27,9 +31,10 @@ from minik8s.cluster.planning import apibalancer, joined, machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import failure, inventory
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Spec
+from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile, system
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -57,7 +62,32 @@ class JoinOptions:
 
 
 def join(options: JoinOptions, progress: Progress) -> Spec:
-    """Join a cluster and wait until the node is Ready. A failure before any process starts leaves nothing behind."""
+    """Join a cluster and wait until the node is Ready.
+
+    A failure before any process starts leaves nothing behind. After that the node may have pods, so it stays.
+    """
+    _run(options, progress, dry_run=False)
+    return Spec.load(Home(options.name))
+
+
+def dry_run(options: JoinOptions, progress: Progress) -> None:
+    """Check this machine, the token and the cluster's CA, and list the phases of :func:`join`."""
+    _run(options, progress, dry_run=True)
+
+
+def _run(options: JoinOptions, progress: Progress, *, dry_run: bool) -> None:
+    _preflight(options)
+    home = Home(options.name)
+    with runner.locked(home, progress, dry_run=dry_run):
+        command = f"mk8s join {options.server} --name {home.name}, with its token and other flags"
+        journal = Journal(home, "join", command)
+        choose = _phases_of_return if home.exists() else _phases_of_first_join
+        phases = choose(journal, options, progress)
+        journal.facts["begun"] = True
+        runner.run(phases, journal, progress, dry_run=dry_run)
+
+
+def _preflight(options: JoinOptions) -> None:
     if not system.LINUX:
         raise ClusterError(system.NO_CONTAINERS)
     if obstacle := network.netns_error() or network.missing_program():
@@ -68,74 +98,105 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
         raise ClusterError(
             f"names like {options.node} are reserved for the first machine's nodes: choose another --node-name"
         )
-    kubelet_flags = []
-    if options.labels or options.taints:
-        from minik8s.cluster.planning.config.settings import registration_flags
 
-        kubelet_flags = registration_flags(options.labels, options.taints)
-    home = Home(options.name)
-    with failure.exclusively(home, progress.note):
-        if home.exists():
-            return _join_again(home, options, progress)
-        if routing.is_node():
-            raise ClusterError("this machine is a node of some cluster already: it has the bridge cbr0")
-        server, first = _resolve_server(options.server)
-        authority = discovery.find(server, options.token, options.pins)
-        progress.done(f"found the cluster at {server}: its CA and the token are verified")
+
+def _phases_of_first_join(journal: Journal, options: JoinOptions, progress: Progress) -> list[Phase]:
+    from minik8s.cluster.planning.config.settings import registration_flags  # slow, and a resume does not need it
+
+    home = journal.home
+    kubelet_flags = registration_flags(options.labels, options.taints)
+    if routing.is_node():
+        raise ClusterError("this machine is a node of some cluster already: it has the bridge cbr0")
+    target = bootstrap.JoinTarget(*_resolve_server(options.server), options.node, kubelet_flags)
+    authority = discovery.find(target.server, options.token, options.pins)
+    progress.done(f"found the cluster at {target.server}: its CA and the token are verified")
+    has_data = any(home.path.glob("nodes/*"))  # of a cluster that has lost its cluster.json
+
+    def create() -> None:
         inventory.record(home)
-        try:
-            inventory.record_location(home)  # or the cluster's CA and API port could make it look like a copy
-            statefile.write(home.pki / "ca.crt", authority, mode=0o644)
-            target = bootstrap.JoinTarget(server, first, options.node, kubelet_flags)
-            spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
-        except BaseException:
-            inventory.Inventory(home).remove()
-            raise
+        inventory.record_location(home)  # or the cluster's CA and API port could make it look like a copy
+        statefile.write(home.pki / "ca.crt", authority, mode=0o644)
+
+    def delete() -> None:
+        inventory.Inventory(home).remove()
+
+    def register() -> None:
+        asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
         progress.done(f"registered this machine as node {options.node}")
-        start(home, spec, progress, options.timeout)
-    return spec
+
+    def unregister() -> None:
+        if home.exists():
+            asyncio.run(leave_store(home))
+
+    return [
+        Phase("directory", f"create {home.path}", create, undo=None if has_data else delete),
+        Phase("register", f"get the certificates and settings of node {options.node}", register, undo=unregister),
+        _starting(home, options, progress),
+    ]
 
 
-def _join_again(home: Home, options: JoinOptions, progress: Progress) -> Spec:
+def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress) -> list[Phase]:
     """Give a machine of the same cluster new certificates and addresses. It keeps its name, settings and volumes.
 
     A cluster that was restored from a backup or has rotated its CA counts as the same. Only then may a control plane
-    join again.
+    join again. No phase has an undo, since the old certificates may be void.
     """
+    home = journal.home
     spec = Spec.load(home)
     has_one = f"this machine has a cluster {options.name} already"
     refusal = f"{has_one}: choose another --name, or mk8s down --purge"
     trusted = keyfiles.read_certificate(home.pki / "ca.crt")
-    if not spec.host_is_node or trusted is None:
+    if not isinstance(spec.role, Joined) or trusted is None:
         raise ClusterError(refusal)
-    unfinished = home.pki / "joining-again"
-    has_new_ca = discovery.pin(trusted) not in map(str.lower, options.pins) or unfinished.exists()
-    keeps_role = spec.is_worker != bool(options.certificate_key)
-    if not keeps_role or not (spec.is_worker or has_new_ca):
-        raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
-    server, first = _resolve_server(options.server)
-    authority = discovery.find(server, options.token, options.pins)
-    if discovery.lineage(x509.load_pem_x509_certificate(authority)) != discovery.lineage(trusted):
-        raise ClusterError(refusal)
-    relocation.claim(home, spec, progress)
     [node] = spec.node_names
-    target = bootstrap.JoinTarget(server, first, node, spec.settings.get("flags", {}).get(f"kubelet-{node}", []))
-    if spec.is_worker:
-        statefile.write(home.pki / "ca.crt", authority, mode=0o644)
+    kubelet_flags = spec.settings.get("flags", {}).get(f"kubelet-{node}", [])
+    target = bootstrap.JoinTarget(*_resolve_server(options.server), node, kubelet_flags)
+    lacks_keys = home.pki / "joining-again"
+    has_new_ca = discovery.pin(trusted) not in map(str.lower, options.pins) or lacks_keys.exists()
+
+    @cache
+    def authority() -> bytes:
+        found = discovery.find(target.server, options.token, options.pins)
+        if discovery.lineage(x509.load_pem_x509_certificate(found)) != discovery.lineage(trusted):
+            raise ClusterError(refusal)
+        return found
+
+    def renew_worker() -> None:
+        statefile.write(home.pki / "ca.crt", authority(), mode=0o644)
         asyncio.run(bootstrap.renew_worker(home, spec, target, options.token))
-    down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
-    if not spec.is_worker:
-        statefile.write(unfinished, b"")
-        statefile.write(home.pki / "ca.crt", authority, mode=0o644)
-        for data in filter(Path.exists, map(home.etcd, machine.members(spec))):
+        progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
+
+    def renew_control_plane() -> None:
+        statefile.write(lacks_keys, b"")
+        statefile.write(home.pki / "ca.crt", authority(), mode=0o644)
+        for data in filter(Path.exists, map(home.etcd, spec.store.members)):
             progress.done(f"its copy of the store is kept in {datadirs.put_aside(data, home.path / 'replaced')}")
         storepeers.save(home, storepeers.Record())
-        spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
-        unfinished.unlink()
-    progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
-    apibalancer.servers_file(home).unlink(missing_ok=True)  # those control planes may be another cluster's now
-    start(home, spec, progress, options.timeout)
-    return spec
+        asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
+        lacks_keys.unlink()
+        progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
+
+    def take_down() -> None:
+        down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
+        apibalancer.servers_file(home).unlink(missing_ok=True)  # those control planes may be another cluster's now
+
+    claim = Phase("directory", f"keep {home.path}", lambda: relocation.claim(home, spec, progress), check=authority)
+    stop = Phase("stop", f"stop node {node} and its pods", take_down)
+    restart = _starting(home, options, progress)
+    match spec.role:
+        case Worker() if not options.certificate_key:
+            renew = Phase("renew", "get new certificates", renew_worker)
+            return [claim, renew, stop, restart, *([] if has_new_ca else [verify.workloads(journal, progress)])]
+        case JoinedControlPlane() if options.certificate_key and has_new_ca:
+            return [claim, stop, Phase("renew", "get the new keys, and a new member", renew_control_plane), restart]
+        case JoinedControlPlane() if options.certificate_key and journal.facts.get("begun"):
+            return [restart]
+    raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
+
+
+def _starting(home: Home, options: JoinOptions, progress: Progress) -> Phase:
+    description = "start the node, and wait until it is Ready and its processes are healthy"
+    return Phase("start", description, lambda: start(home, Spec.load(home), progress, options.timeout))
 
 
 def _resolve_server(argument: str) -> tuple[str, str]:
@@ -167,10 +228,11 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
 def await_launched(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_running: bool = False) -> None:
     """Bring a control plane in line with the others, and wait until this host's node is Ready."""
     [node] = spec.node_names
-    if joined.is_control_plane(spec) and not spec.is_promoted:
-        _promote_member(home, spec, progress)
-    elif joined.is_control_plane(spec) and not adopt_running:
-        settingssync.catch_up(spec, home)
+    match spec.role:
+        case JoinedControlPlane(is_promoted=False):
+            _promote_member(home, spec, progress)
+        case JoinedControlPlane() if not adopt_running:
+            settingssync.catch_up(spec, home)
     asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
     if not adopt_running:  # an upgrade may be the fix for unhealthy processes
         asyncio.run(_await_processes(home, spec, timeout))
@@ -194,7 +256,7 @@ def launch(home: Home, spec: Spec, progress: Progress, *, adopt_running: bool = 
 def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
     network.enable_forwarding()
     [node] = spec.node_names
-    if spec.has_wireguard_address:  # the kubelet listens on the WireGuard address
+    if spec.role.wireguard:  # the kubelet listens on the WireGuard address
         wireguard.start(spec, home)
     home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
     child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)

@@ -1,4 +1,4 @@
-"""Adds, removes and reboots the nodes of a running cluster (``mk8s node``), and removes its machines."""
+"""The steps that remove, reboot and enter a running cluster's nodes, and that remove its machines."""
 
 import asyncio
 import contextlib
@@ -52,12 +52,13 @@ def enter(home: Home, node: str, command: list[str]) -> int:
     return provider.enter(node, command)
 
 
-async def is_unreachable_remote(home: Home, node: str) -> bool:
+async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = False) -> bool:
     """Return True for a lost machine, by its name or that of a node, and False for a local node.
 
-    Raises ClusterError if there is no such node, if the cluster needs it, or if its machine still runs.
+    Raises ClusterError if the cluster needs it, if its machine still runs, or if it is unknown and not
+    ``may_be_gone``.
     """
-    nodes = {meta.name(obj): obj for obj in await _list(home, "nodes")}
+    nodes = {meta.name(obj): obj for obj in await listed(home, "nodes")}
     if node in nodes and hollow.LABEL in meta.labels(nodes[node]):
         raise ClusterError(
             f"{node} is a hollow node: set their number with mk8s up --name {home.name} --hollow-nodes N"
@@ -66,12 +67,12 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     provider = provider_of(home)
     if node in provider.spec.node_names and provider.spec.host_is_node:
         raise ClusterError(f"{node} is this machine: mk8s down --name {home.name} takes it out of the cluster")
-    if node in provider.spec.node_names and node in nodes:
+    if node in provider.spec.node_names:
         provider.require_removable(node)
         return False
     async with _admin(home) as client:
         plane = await _other_control_plane(client, provider.spec, node)
-        if node not in nodes and plane is None:
+        if node not in nodes and plane is None and not may_be_gone:
             known = ", ".join(sorted(nodes)) or "none at all"
             raise ClusterError(f"cluster {home.name} has no node {node}, but {known}")
         its_nodes = [nodes[name] for name in (plane.nodes if plane else [node]) if name in nodes]
@@ -97,10 +98,10 @@ def _admin(home: Home) -> Client:
 
 async def volumes(home: Home, node: str) -> list[str]:
     """List the claims whose PersistentVolumes are stored only on this node."""
-    return sorted(_claim(volume) for volume in await _list(home, "persistentvolumes") if _is_pinned_to(volume, node))
+    return sorted(_claim(volume) for volume in await listed(home, "persistentvolumes") if _is_pinned_to(volume, node))
 
 
-async def _list(home: Home, resource: str) -> list[dict[str, Any]]:
+async def listed(home: Home, resource: str) -> list[dict[str, Any]]:
     async with _admin(home) as client:
         return list((await client.resource("v1", resource).list())["items"])
 
@@ -150,7 +151,7 @@ async def delete_node(home: Home, node: str) -> list[str]:
         if plane:
             await controlplanes.forget(client, plane.name)
     if spec.bridged:
-        remaining = await _list(home, "nodes")
+        remaining = await listed(home, "nodes")
         provider_of(home).in_network(lambda: network.sync_routes(spec, remaining))
     return [*(f"store member {name}" for name in members), *(f"node/{name}" for name in nodes)]
 
@@ -166,7 +167,7 @@ async def _delete_nodes(client: Client, names: list[str]) -> None:
 
 async def _remove_members(home: Home, spec: Spec, names: list[str]) -> list[str]:
     """Remove those of these members that the store has, through another if one has a quorum. Return their names."""
-    if not spec.admits_control_planes or not machine.members(spec):
+    if not spec.role.store_address or not spec.store.members:
         return []
     await storepeers.refresh(home, spec)
     local = machine.store_urls(spec)

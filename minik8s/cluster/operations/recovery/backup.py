@@ -30,7 +30,7 @@ from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import localize, userfiles
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import _archive, _livestore, datadirs, repair
+from minik8s.cluster.operations.recovery import _archive, _livestore, datadirs, repair, restored
 from minik8s.cluster.planning import apibalancer, flagfiles, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
@@ -249,7 +249,8 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
         if selection.TOOLBOX_VARIABLE not in os.environ:  # the phases below run in there, and recover there
             in_toolbox = partial(_composerestore.restore, file, shape, home, progress, replace=replace)
             return [
-                Phase("toolbox", "restore into the volumes of a Compose project", in_toolbox, changes_cluster=False)
+                Phase("toolbox", "restore into the volumes of a Compose project", in_toolbox, changes_cluster=False),
+                restored.verify_later(partial(_record_from_file, file, home)),
             ]
         has_data = _composerestore.has_data()
         swap = [Phase("move-in", "fill the volumes", partial(_composerestore.move_in, staged, home, progress))]
@@ -272,9 +273,25 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
     return [
         Phase("unpack", "unpack and verify the backup", unpack, undo=discard, changes_cluster=False),
         Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, changes_cluster=False),
+        restored.verify_later(in_staged(partial(_record, staged))),
         *swap,
         Phase("clean-up", "remove the scratch files", discard, changes_cluster=False),
     ]
+
+
+def _record(staged: Home) -> None:
+    member = next(iter(store_members(staged).values()))
+    restored.record(datadirs.read(staged, member.directory).values, Spec.load(staged), staged)
+
+
+def _record_from_file(file: Path, home: Home) -> None:
+    """Record the workloads of a backup that was restored into volumes. No ``up`` starts a clone's cluster."""
+    if not home.exists():
+        return
+    with _reading(file) as (archive, _, _), tempfile.NamedTemporaryFile(prefix=".store.", dir=home.path) as copy:
+        copy.writelines(archive.extractfile(next(entry for entry in archive if entry.name == _STORE)) or ())
+        copy.flush()
+        restored.record(datadirs.read(home, Path(copy.name)).values, Spec.load(home), home)
 
 
 def _derive(staged: Home, home: Home, progress: Progress) -> None:

@@ -20,7 +20,7 @@ from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import keyobjects, localize
 from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import _livestore, datadirs, snapshots
+from minik8s.cluster.operations.recovery import _livestore, datadirs, restored, snapshots
 from minik8s.cluster.operations.recovery.datadirs import Contents, DamagedStore
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.processes import control, snapshotschedule
@@ -30,6 +30,7 @@ from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state import disk, failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Processes
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, TransportError
 
@@ -214,7 +215,7 @@ def _restore_advice(home: Home) -> list[str]:
 
 def _newest_snapshot(home: Home) -> str:
     superseded = [file.stem for file in snapshotschedule.taken(home).values()][:-1]
-    return next((name for name in reversed(snapshots._oldest_first(home)) if name not in superseded), "")
+    return next((name for name in reversed(snapshots.oldest_first(home)) if name not in superseded), "")
 
 
 def newest_of_quorum(home: Home, spec: Spec) -> Contents:
@@ -235,15 +236,15 @@ def prepare(home: Home, spec: Spec, progress: Progress) -> None:
     if not spec.members:
         return
     with_data = [member for member in spec.members if inventory.has_store_data(home.etcd(member))]
-    restored = [member for member in with_data if datadirs.is_in_etcd_format(home.etcd(member))]
+    from_etcdctl = [member for member in with_data if datadirs.is_in_etcd_format(home.etcd(member))]
     missing = [member for member in spec.members if member not in with_data]
-    if restored and restored == with_data:
-        _rebuild_from(home, spec, datadirs.read(home, home.etcd(restored[0])), {}, progress, rewinds=True)
-        progress.done(f"converted the data that etcdctl restored into {home.etcd(restored[0])}")
-    elif restored:
+    if from_etcdctl and from_etcdctl == with_data:
+        _rebuild_from(home, spec, datadirs.read(home, home.etcd(from_etcdctl[0])), {}, progress, rewinds=True)
+        progress.done(f"converted the data that etcdctl restored into {home.etcd(from_etcdctl[0])}")
+    elif from_etcdctl:
         raise ClusterError(
-            f"etcdctl restored a snapshot into {restored[0]}, but other members have their old data; to give the "
-            f"snapshot to all: mk8s store repair --from {restored[0]} --name {home.name}"
+            f"etcdctl restored a snapshot into {from_etcdctl[0]}, but other members have their old data; to give the "
+            f"snapshot to all: mk8s store repair --from {from_etcdctl[0]} --name {home.name}"
         )
     elif not with_data:
         _require_directories(home, spec)
@@ -311,7 +312,7 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
 def _other_members(home: Home, spec: Spec) -> list[str]:
     """Return the client URLs of the members on other machines. An earlier release kept only the one that it joined."""
     record = storepeers.load(home)
-    joined_through = spec.settings["joined"].get("store") if spec.host_is_node else None
+    joined_through = spec.role.joined_through
     return [joined_through] if joined_through and record == storepeers.Record() else record.others
 
 
@@ -463,7 +464,12 @@ def restore_snapshot(
 
         live = Phase("write", "write the snapshot's objects to the running store", write)
         offline = Phase("rebuild", "rebuild the store with the snapshot's objects", rebuild, check=source)
-        runner.run([live if member else offline], journal, progress, dry_run=dry_run)
+        if provider_of(home).is_running():
+            verification = restored.verify_now(wanted, spec, home, progress)
+        else:
+            verification = restored.verify_later(lambda: restored.record(wanted, spec, home))
+        phases = [live if member else offline, *([] if keys else [verification])]
+        runner.run(phases, journal, progress, dry_run=dry_run)
         return sum(counts)
 
 
@@ -477,7 +483,7 @@ def _restorable(
             raise ClusterError(f"the snapshot has no key {key}")
     if corrupt := _corrupt_keys(saved).intersection(keys or saved):
         raise ClusterError(f"the snapshot's copy of {min(corrupt)} is corrupt; nothing was restored: use another")
-    knows_flags = not spec.uses_compose and not spec.has_kubeadm_layout
+    knows_flags = isinstance(spec.layout, Processes)
     if knows_flags and (lost := localize.unreadable({key: saved[key] for key in keys or saved}, spec, home)):
         raise ClusterError(
             f"the cluster cannot decrypt the snapshot's copy of {lost[0]}; nothing was restored: add the key of "
@@ -540,8 +546,8 @@ async def _restore_live(home: Home, member: str, saved: snapshots.Snapshot) -> i
 def _differences(saved: snapshots.Snapshot, present: Mapping[str, bytes]) -> dict[str, bytes | None]:
     corrupt = _corrupt_keys(present)
     objects = {key: value for key, value in present.items() if key.startswith(_ROOT) and key not in corrupt}
-    restored = {key: snapshots.restored_value(key, saved.get(key), objects.get(key)) for key in {*saved, *objects}}
-    return dict.fromkeys(corrupt) | {key: value for key, value in restored.items() if value != objects.get(key)}
+    wanted = {key: snapshots.restored_value(key, saved.get(key), objects.get(key)) for key in {*saved, *objects}}
+    return dict.fromkeys(corrupt) | {key: value for key, value in wanted.items() if value != objects.get(key)}
 
 
 def _member_of_shared_store(home: Home, spec: Spec) -> str:

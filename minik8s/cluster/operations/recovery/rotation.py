@@ -31,6 +31,7 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose, Worker
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, TransportError
 
@@ -58,24 +59,25 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
     home = journal.home
     provider = provider_of(home)
     spec = provider.spec
-    if spec.is_worker:
-        raise ClusterError("this machine is a worker: run this command on a control plane")
-    if spec.uses_compose and provider.is_beside_data:  # in the toolbox of the phase "keys" below
-        distribute = Phase("distribute", "hand the keys to the containers", provider.distribute_credentials)
-        return [*_key_phases(home, spec, progress), distribute]
-    if spec.uses_compose:
-        restart = [
-            Phase("stop", _STOP, partial(down.down, home.name, progress), check=_require_outside_containers),
-            Phase("keys", "replace the keys, and what derives from them", partial(_replace_in_toolbox, home)),
-            Phase("start", _START, provider.start_containers),
-        ]
-    else:
-        restart = [
-            Phase("stop", _STOP, partial(lifecycle.stop, home, progress)),
-            *_key_phases(home, spec, progress),
-            Phase("start", _START, partial(lifecycle.start, home, progress)),
-        ]
-    if spec.admits_control_planes or storepeers.load(home).others:
+    match spec.role, spec.layout:
+        case Worker(), _:
+            raise ClusterError("this machine is a worker: run this command on a control plane")
+        case _, Compose() if provider.is_beside_data:  # in the toolbox of the phase "keys" below
+            distribute = Phase("distribute", "hand the keys to the containers", provider.distribute_credentials)
+            return [*_key_phases(home, spec, progress), distribute]
+        case _, Compose():
+            restart = [
+                Phase("stop", _STOP, partial(down.down, home.name, progress), check=_require_outside_containers),
+                Phase("keys", "replace the keys, and what derives from them", partial(_replace_in_toolbox, home)),
+                Phase("start", _START, provider.start_containers),
+            ]
+        case _:
+            restart = [
+                Phase("stop", _STOP, partial(lifecycle.stop, home, progress)),
+                *_key_phases(home, spec, progress),
+                Phase("start", _START, partial(lifecycle.start, home, progress)),
+            ]
+    if spec.role.store_address or storepeers.load(home).others:
         restart.insert(0, _parting_phase(home, spec))
     return [
         *restart,
@@ -166,10 +168,10 @@ def _parting_phase(home: Home, spec: Spec) -> Phase:
         has_peers = bool(storepeers.load(home).others)
         if has_peers and not provider.is_running():
             raise ClusterError(f"a cluster with several control planes must run for this: {provider.start_command}")
-        return (has_peers or spec.has_external_etcd) and provider.is_running()
+        return (has_peers or not spec.store.members) and provider.is_running()
 
     async def check() -> None:
-        if spec.admits_control_planes:
+        if spec.role.store_address:
             await storepeers.refresh(home, spec)
         if must_part():
             async with verify.admin_client(home) as client:
@@ -202,7 +204,7 @@ async def _part_from_control_planes(home: Home, spec: Spec) -> None:
     async with verify.admin_client(home) as client:
         for name in await _other_control_planes(client, home, spec):
             await controlplanes.forget(client, name)
-    if spec.has_external_etcd:
+    if not spec.store.members:
         return
     live = await storepeers.with_quorum(home, machine.store_urls(spec))
     if live is None:

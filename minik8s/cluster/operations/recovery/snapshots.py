@@ -337,7 +337,7 @@ def names(home: Home) -> list[str]:
     return sorted(path.stem for path in (home.path / "snapshots").glob("*.json"))
 
 
-def _oldest_first(home: Home) -> list[str]:
+def oldest_first(home: Home) -> list[str]:
     """Return the snapshots' names in the order of saving. Only those of earlier releases are ordered by date."""
     order = home.path / "snapshots" / _ORDER
     recorded = order.read_text(errors="replace").split() if order.exists() else []
@@ -350,7 +350,7 @@ def save(home: Home, name: str, snapshot: Snapshot) -> None:
     path.parent.mkdir(mode=0o700, exist_ok=True)
     content = orjson.dumps({key: _encoded(value) for key, value in snapshot.items()})
     statefile.write(path, content, durable=not home.temporary)
-    order = [*(other for other in _oldest_first(home) if other != name), name]
+    order = [*(other for other in oldest_first(home) if other != name), name]
     statefile.write(path.with_name(_ORDER), "\n".join(order).encode(), durable=not home.temporary)
     if not home.temporary:
         statefile.sync(home.path)
