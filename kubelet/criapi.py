@@ -14,6 +14,8 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
+from minik8s.apimachinery.pullcauses import PullCause
+
 if TYPE_CHECKING:
     import asyncio
 
@@ -22,7 +24,14 @@ NO_USER_NAMESPACES = "can't set `spec.hostUsers: false`, runtime does not suppor
 
 
 class RuntimeServiceError(Exception):
-    """A runtime call failed. The message appears in events and logs."""
+    """A runtime call failed. The message appears in events and logs.
+
+    ``pull_cause`` is why a pull failed, where the runtime knows more than a message.
+    """
+
+    def __init__(self, *args: object, pull_cause: PullCause | None = None) -> None:
+        super().__init__(*args)
+        self.pull_cause = pull_cause
 
 
 class ImageNotFound(RuntimeServiceError):

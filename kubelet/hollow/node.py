@@ -214,10 +214,17 @@ class HollowKubelet:
         return admission.check_predicates(pod, self._shared.nodes.get(self.name) or self._state.node, others)
 
     def _record_event(
-        self, obj: ReadOnlyObject, type_: str, reason: str, message: str, *, field_path: str = ""
+        self,
+        obj: ReadOnlyObject,
+        type_: str,
+        reason: str,
+        message: str,
+        *,
+        field_path: str = "",
+        annotations: dict[str, str] | None = None,
     ) -> None:
         if self._shared.event_limiter.allows(type_):
-            self._events.event(obj, type_, reason, message, field_path=field_path)
+            self._events.event(obj, type_, reason, message, field_path=field_path, annotations=annotations)
 
     def _record_node_event(self, type_: str, reason: str, message: str) -> None:
         reference = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": self.name, "uid": self.name}}

@@ -5,6 +5,7 @@ Upstream: ``pkg/kubelet/images``.
 
 import asyncio
 import base64
+import errno
 import logging
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
@@ -14,6 +15,7 @@ import orjson
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.pullcauses import CAUSE_ANNOTATION, PRESENT_ANNOTATION, PullCause
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import failures
@@ -26,6 +28,7 @@ from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
 log = logging.getLogger(__name__)
 
 RecordContainerEvent = Callable[[str, str, str], None]  # (Normal|Warning, reason, message)
+RecordAnnotatedEvent = Callable[[str, str, str, dict[str, str]], None]
 #: Receives the container's waiting message while its image is pulled, and "" when the pull has ended.
 OnProgress = Callable[[str], None]
 
@@ -108,11 +111,13 @@ class ImageManager:
         secrets: Iterable[Object],
         record_event: RecordContainerEvent,
         on_progress: OnProgress | None = None,
+        record_annotated: RecordAnnotatedEvent | None = None,
     ) -> Image:
         """Pull the container's image if its pull policy requires that, and return the image. Raises ContainerFailure.
 
         ``secrets`` are the pod's image pull secrets. ``record_event(type, reason, message)`` records an event about
         the container, and ``on_progress(message)`` receives its waiting message during a slow pull.
+        ``record_annotated``, if given, records the event of a failed pull instead, with its cause as annotations.
         """
         name = container["image"]
         policy = policy_of(container)
@@ -138,7 +143,7 @@ class ImageManager:
             raise ContainerFailure(failures.IMAGE_PULL_BACKOFF, f"{message}: {failures.IMAGE_PULL}: {last_error}", wait)
         async with self._reporting(name, on_progress):
             logins = _candidates(name, secrets) + keyring.lookup([_node_auths()], check_name(name))
-            return await self._pull(name, key, logins, record_event)
+            return await self._pull(name, key, logins, record_event, record_annotated)
 
     @asynccontextmanager
     async def _reporting(self, name: str, on_progress: OnProgress | None) -> AsyncIterator[None]:
@@ -169,7 +174,12 @@ class ImageManager:
             raise ContainerFailure(failures.IMAGE_INSPECT, message) from None
 
     async def _pull(
-        self, name: str, key: str, logins: list[keyring.Credential], record_event: RecordContainerEvent
+        self,
+        name: str,
+        key: str,
+        logins: list[keyring.Credential],
+        record_event: RecordContainerEvent,
+        record_annotated: RecordAnnotatedEvent | None,
     ) -> Image:
         """Pull an image, with events. A failure lengthens the back-off of ``key`` and raises ContainerFailure."""
         record_event("Normal", "Pulling", f'Pulling image "{name}"')
@@ -185,10 +195,19 @@ class ImageManager:
                 raise RuntimeServiceError("image not found after the pull")
         except RuntimeServiceError as error:
             now = current_world().time()
-            message = f"{error}{await self._pull_policy_hint(name)}"
+            hint = await self._pull_policy_hint(name)
+            message = f"{error}{hint}"
             self._backoff.next(key, now, now)
             self._failed[key] = now, message
-            record_event("Warning", "Failed", f'Failed to pull image "{name}": {message}')
+            event = ("Warning", "Failed", f'Failed to pull image "{name}": {message}')
+            if record_annotated:
+                annotations = {
+                    CAUSE_ANNOTATION: str(error.pull_cause or ""),
+                    PRESENT_ANNOTATION: "true" if hint else "",
+                }
+                record_annotated(*event, annotations)
+            else:
+                record_event(*event)
             raise ContainerFailure(failures.IMAGE_PULL, message, _ERROR_SHOWN_SECONDS) from None
         self.forget(key)
         record_event(
@@ -202,6 +221,7 @@ class ImageManager:
     async def _download(self, name: str, logins: list[keyring.Credential]) -> None:
         """Try each credential until one works, as upstream does. Every failure is a RuntimeServiceError."""
         errors: list[str] = []
+        cause = None
         for login in logins or (None,):
             with progress.tracking() as self._progress[name]:
                 try:
@@ -209,12 +229,14 @@ class ImageManager:
                     return
                 except RuntimeServiceError as error:
                     errors.append(str(error))
+                    cause = _cause_of(error)
                 except Exception as error:  # a full disk or a bug must still show in the pod's events
                     log.exception("pull of %s failed", name)
                     errors.append(f"{type(error).__name__}: {error}")
+                    cause = _cause_of(error) or PullCause.OTHER
                 finally:
                     del self._progress[name]
-        raise RuntimeServiceError("; ".join(dict.fromkeys(errors)))
+        raise RuntimeServiceError("; ".join(dict.fromkeys(errors)), pull_cause=cause)
 
     async def _pull_policy_hint(self, name: str) -> str:
         """Return a hint about imagePullPolicy when the image that failed to pull is already on the node."""
@@ -242,6 +264,16 @@ class ImageManager:
         self._backoff.forget(prefix)
         for key in [k for k in self._failed if k.startswith(prefix)]:
             del self._failed[key]
+
+
+def _cause_of(error: BaseException | None) -> PullCause | None:
+    while error is not None:
+        if isinstance(error, RuntimeServiceError) and error.pull_cause:
+            return error.pull_cause
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return PullCause.NO_SPACE
+        error = error.__cause__
+    return None
 
 
 def _seconds(duration: float) -> str:

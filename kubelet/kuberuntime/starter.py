@@ -76,14 +76,21 @@ class ContainerStarter:
         def record_event(type_: str, reason: str, message: str) -> None:
             self._record_event(pod, type_, reason, message, field_path=field_path)
 
+        def record_annotated(type_: str, reason: str, message: str, annotations: dict[str, str]) -> None:
+            self._record_event(pod, type_, reason, message, field_path=field_path, annotations=annotations)
+
         previous = self._cache.pod(uid).container(name)
         earlier = next(iter(self._cache.pod(uid).containers_named(name)[1:]), None)
         self._check_backoff(pod, container, earlier if just_killed else previous, record_event)
         secrets = self._config_builder.pull_secrets(pod)  # the imagePullSecrets
         with tracehooks.span("Ensure image", container["image"], self._image_manager.ensure):
-            image = await interruptible(self._image_manager.ensure(pod, container, secrets, record_event, on_progress))
+            image = await interruptible(
+                self._image_manager.ensure(pod, container, secrets, record_event, on_progress, record_annotated)
+            )
         for volume in spec.image_volumes(pod, container):
-            await interruptible(self._image_manager.ensure(pod, volume, secrets, record_event, on_progress))
+            await interruptible(
+                self._image_manager.ensure(pod, volume, secrets, record_event, on_progress, record_annotated)
+            )
         attempt = _next_restart_count(pod, container, previous)
         if previous is None:
             # The runtime may have lost earlier runs, as in a reboot; their logs tell how many there were.

@@ -274,7 +274,8 @@ class Container(Vertex):
     @property
     def _reports(self) -> list[str]:
         if self.state is State.BLOCKED:
-            return self.waiting.get("message", "").splitlines()
+            is_from_registry = self.waiting["reason"] in ("ErrImagePull", "ImagePullBackOff")  # no program has run
+            return [] if is_from_registry else self.waiting.get("message", "").splitlines()
         if self.probe:
             return [self.probe.failure] if self.probe.handler == "exec" else []
         return self.ended.get("message", "").splitlines() if self.has_exited else []

@@ -276,7 +276,7 @@ def hook_fails(it: Container) -> Seen:
 @advises("Correct the name, or make one: mk8s create secret docker-registry NAME{obj:flag} --docker-server=HOST ...")
 def pull_secret(it: Container) -> Seen:
     """A pull secret is missing or of the wrong type."""
-    if images.never_asked_registry(f"{it.waiting.get('message')} {_last_pull_error(it)}"):
+    if images.is_beyond_credentials(it, f"{it.waiting.get('message')} {_last_pull_error(it)}"):
         return
     weight = firm_if("ImagePull" in it.waiting.get("reason", ""), HINT)
     if weight is not FIRM and (it.lines or it.probe or it.ended):

@@ -1,6 +1,7 @@
 """The image store's unpacked layers: downloads, unpacks, repairs and removes them. See :mod:`.store` for the layout."""
 
 import asyncio
+import errno
 import fcntl
 import hashlib
 import logging
@@ -14,6 +15,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppres
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from minik8s.apimachinery.pullcauses import PullCause
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import diskspace, imagecache, programs, statefile
 from minik8s.kubelet import trees
@@ -359,7 +361,7 @@ def _reserve(directory: Path) -> int:
 def _require_room(directory: Path, blob: Blob, reserve: int) -> None:
     if blob.size > shutil.disk_usage(directory).free - reserve:
         too_large = f"layer {blob.digest} has {blob.size} bytes, more than the disk has for it"
-        raise LayerTooLarge(f"{too_large}; {diskspace.no_space(directory)}")
+        raise LayerTooLarge(f"{too_large}; {diskspace.no_space(directory)}", pull_cause=PullCause.NO_SPACE)
 
 
 async def _unpack_into_cache(
@@ -395,7 +397,8 @@ async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> by
         command = ["unshare", "--user", "--map-root-user", *command]
     result = await programs.run_async(command, timeout=None)
     if result.code:
-        raise RuntimeServiceError(f"failed to unpack layer {diff_id}: {result.last_error}")
+        cause = PullCause.NO_SPACE if result.code == errno.ENOSPC else PullCause.OTHER
+        raise RuntimeServiceError(f"failed to unpack layer {diff_id}: {result.last_error}", pull_cause=cause)
     return result.stdout
 
 

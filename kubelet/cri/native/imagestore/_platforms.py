@@ -4,6 +4,7 @@ import os
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
+from minik8s.apimachinery.pullcauses import PullCause
 from minik8s.kubelet.cri.native.imagestore.manifest import InvalidImage, document, hexadecimal
 from minik8s.kubelet.criapi import ImageNotFound
 from minik8s.kubelet.images.host import ARCHITECTURES
@@ -55,7 +56,9 @@ def choose_entry(index: dict[str, Any], machine: str = _MACHINE) -> dict[str, An
         if platform in offered:
             return entries[offered.index(platform)]
     names = ", ".join(map(str, offered)) or "nothing"
-    raise ImageNotFound(f"no match for platform {baseline} in manifest: it offers {names}")
+    raise ImageNotFound(
+        f"no match for platform {baseline} in manifest: it offers {names}", pull_cause=PullCause.NO_PLATFORM
+    )
 
 
 def digest_of(entry: dict[str, Any]) -> str:

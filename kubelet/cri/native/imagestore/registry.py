@@ -9,12 +9,14 @@ import base64
 import hashlib
 import os
 import platform
+import ssl
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from minik8s.apimachinery.pullcauses import PullCause
 from minik8s.componentbase.backoff import Backoff
 from minik8s.kubelet.cri.native.imagestore import _platforms
 from minik8s.kubelet.cri.native.imagestore.manifest import MAX_DOCUMENT, Blob, InvalidImage, document
@@ -41,6 +43,7 @@ _SERVER_ERRORS = (500, 502, 503, 504)
 _PLAIN = {"Accept-Encoding": "identity"}  # a small response must not decompress into a large one
 _ACCEPT = {"Accept": ", ".join((*INDEXES, *MANIFESTS, "*/*"))}
 _NO_SUCH_ENDPOINT = (404, 405)
+_NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")  # OpenSSL's reasons, before and since 3.2
 
 _Origin = tuple[str, str, int | None]  # scheme, host and port
 
@@ -121,7 +124,9 @@ class Registry:
                     return scheme
             except (httpx.TransportError, httpx.InvalidURL) as error:
                 failure = str(error)
-        raise RuntimeServiceError(f"failed to do request to registry {self._reference.host}: {failure}")
+        raise RuntimeServiceError(
+            f"failed to do request to registry {self._reference.host}: {failure}", pull_cause=PullCause.UNREACHABLE
+        )
 
     async def __aexit__(self, *_: object) -> None:
         if self._client is not None:
@@ -134,7 +139,7 @@ class Registry:
         url = f"{self._base}/manifests/{reference}{self._query}"
         async with _closing(await self._request("HEAD", url, _ACCEPT)) as response:
             if response.status_code in (*_THROTTLED, *_SERVER_ERRORS):  # it has been retried
-                raise RuntimeServiceError(await _failure(response))
+                raise RuntimeServiceError(await _failure(response), pull_cause=_status_cause(response))
         if not response.is_success:
             return ""
         candidates = (reference, response.headers.get("docker-content-digest", ""))
@@ -220,7 +225,8 @@ class Registry:
             if stalled == _ATTEMPTS:
                 raise RuntimeServiceError(
                     f"download of {blob.digest} from {response.url.netloc.decode()}{egress.via(response.url)} "
-                    f"broke off at {furthest} of {blob.size} bytes: {reason}"
+                    f"broke off at {furthest} of {blob.size} bytes: {reason}",
+                    pull_cause=PullCause.OTHER,
                 )
             if stalled:
                 await asyncio.sleep(_BACKOFF.delay(stalled - 1))
@@ -290,7 +296,8 @@ class Registry:
                 if attempt == _ATTEMPTS or not last_host or not isinstance(error, transient):
                     host = error.request.url.netloc.decode()
                     raise RuntimeServiceError(
-                        f"failed to do request to registry {host}: {str(error) or egress.describe(error)}"
+                        f"failed to do request to registry {host}: {str(error) or egress.describe(error)}",
+                        pull_cause=_connection_cause(error),
                     ) from error
             else:
                 delay = max(delay, retry_after(response.headers.get("retry-after", ""), time.time()) or 0.0)
@@ -351,7 +358,10 @@ class Registry:
 
     async def _read_token(self, response: "httpx.Response", realm: "httpx.URL") -> str:
         if not response.is_success:
-            raise RuntimeServiceError(f"failed to authorize for {self._reference.name}: {await _failure(response)}")
+            cause = PullCause.DENIED if response.status_code in (401, 403) else _status_cause(response)
+            raise RuntimeServiceError(
+                f"failed to authorize for {self._reference.name}: {await _failure(response)}", pull_cause=cause
+            )
         body = document(await _read(response, _MAX_TOKEN, f"the token of {realm}"), f"the answer of {realm}")
         token = body.get("access_token") or body.get("token")
         if not (isinstance(token, str) and token.isascii() and token.isprintable() and token):
@@ -364,13 +374,27 @@ class Registry:
         if response.is_success:
             return
         if response.status_code == 404:
-            raise ImageNotFound(missing + await _explanation(response))
+            raise ImageNotFound(missing + await _explanation(response), pull_cause=PullCause.NOT_FOUND)
         if response.status_code in (401, 403) and _same_origin(response.url, self._origin):
             raise RuntimeServiceError(
                 f"pull access denied for {self._reference.name}: "
-                f"the repository does not exist or needs other credentials{await _explanation(response)}"
+                f"the repository does not exist or needs other credentials{await _explanation(response)}",
+                pull_cause=PullCause.DENIED,
             )
-        raise RuntimeServiceError(await _failure(response))
+        raise RuntimeServiceError(await _failure(response), pull_cause=_status_cause(response))
+
+
+def _status_cause(response: "httpx.Response") -> PullCause:
+    return PullCause.RATE_LIMITED if response.status_code == 429 else PullCause.OTHER
+
+
+def _connection_cause(error: BaseException | None) -> PullCause:
+    while error is not None:
+        is_plain_http = isinstance(error, ssl.SSLError) and getattr(error, "reason", "") in _NOT_TLS
+        if is_plain_http or isinstance(error, ssl.SSLCertVerificationError):
+            return PullCause.UNTRUSTED
+        error = error.__cause__ or error.__context__
+    return PullCause.UNREACHABLE
 
 
 def _media_type(fields: dict[str, Any]) -> object:

@@ -9,7 +9,7 @@ overlayfs' character device 0:0, and opaque directories get its xattr. The uncom
 :mod:`.parents`). containerd's counterpart is ``pkg/archive/tar.go``.
 
 A few kilobytes can unpack to more than any disk holds, so extraction fails rather than leave less than ``RESERVE``
-bytes free.
+bytes free. For lack of space, the exit code is ENOSPC.
 """
 
 import ctypes
@@ -59,6 +59,10 @@ _PR_SET_PDEATHSIG = 1
 _PROC_USER_INIT_INO = 0xEFFFFFFD  # the inode of the initial user namespace
 
 
+class _OverBudget(ValueError):
+    errno = errno.ENOSPC
+
+
 class Budget:
     """A limit on the bytes written; spending more raises ``ValueError``."""
 
@@ -75,7 +79,7 @@ class Budget:
     def spend(self, size: int) -> None:
         self._remaining -= size
         if self._remaining < 0:
-            raise ValueError(f"it unpacks to more than the {self._size} bytes that the disk has for it{self._advice}")
+            raise _OverBudget(f"it unpacks to more than the {self._size} bytes that the disk has for it{self._advice}")
 
 
 class _DiskBudget(Budget):
@@ -533,4 +537,5 @@ if __name__ == "__main__":
     except Exception as error:
         is_expected = isinstance(error, OSError | ValueError | tarfile.TarError | EOFError)
         print(error if is_expected else repr(error), file=sys.stderr, flush=True)
-        os._exit(1)  # to end the reading thread in order, libc would load a library, which the chroot lacks
+        code = errno.ENOSPC if getattr(error, "errno", 0) in (errno.ENOSPC, errno.EDQUOT) else 1
+        os._exit(code)  # to end the reading thread in order, libc would load a library, which the chroot lacks
