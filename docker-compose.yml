@@ -133,6 +133,8 @@ services:
       --beside=/project --pods=/pods --nodes=$$NODES --cluster-cidr=10.244.0.0/16 --ready-file=/dev/shm/ready'
     environment:
       NODES: node-1,node-2
+      SERVICE_CIDR: *services
+      CONTAINER_CIDR: ${MK8S_SUBNET_PREFIX:-10.98.0}.0/24
       MK8S_CLONE: /project
       MK8S_NOTICE_FILE: /dev/shm/notice
       MK8S_API_PUBLISHED_PORT: ${MK8S_API_PORT:-6443}

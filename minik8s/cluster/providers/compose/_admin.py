@@ -16,6 +16,7 @@ from typing import NoReturn
 import orjson
 
 from minik8s.cluster.certs.kubeconfig import update
+from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.providers.compose import (
     _containers,
@@ -64,6 +65,8 @@ def run(options: argparse.Namespace) -> int:
             print(f"no kubeconfig beside the Compose file: {error.strerror or error}", flush=True)
             usage_hint = f"docker compose exec -T admin cat {options.kubeconfig} > FILE && export KUBECONFIG=FILE"
         message = _NEXT_STEPS.format(nodes=options.nodes.replace(",", ", "), use=usage_hint)
+        if options.cluster_cidr:
+            message += "".join(f"Note: {problem}.\n" for problem in overlaps.from_admin(str(options.cluster_cidr)))
         return process.run(_serve(options, content, message + _other_clone_note(options.pods / "project-directory")))
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)

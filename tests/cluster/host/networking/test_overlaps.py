@@ -4,6 +4,7 @@ import io
 import os
 import re
 import socket
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -14,6 +15,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import ownership
 from minik8s.cluster.providers._supervisor import allocation
+from minik8s.cluster.providers.compose import provision
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -117,6 +119,35 @@ def test_later_overlap_of_each_range_is_named(home):
     assert subnet.endswith(f"mk8s up --name {home.name}")
     spec.rootless = True
     assert "fix:" not in overlaps.problems(spec)[2]
+
+
+def test_composes_admin_names_overlaps_on_the_engines_host_until_the_variables_are_set(monkeypatch):
+    shell("ip link add br-own up type bridge && ip address add 10.99.0.1/24 dev br-own")
+    shell(f"{VPN_RULE}; for net in 96 98; do ip route add 10.$net.0.0/20 dev tun0 table 52; done")
+    with open("/proc/thread-self/ns/net") as host:
+        monkeypatch.setattr(overlaps, "_HOST_NETWORK", f"/proc/self/fd/{host.fileno()}")
+        monkeypatch.setenv("SERVICE_CIDR", "10.96.0.0/16")
+        monkeypatch.setenv("CONTAINER_CIDR", "10.98.0.0/24")
+        services, containers = overlaps.from_admin("10.244.0.0/16")
+        assert re.search("10.96.0.0/20 on tun0 in table 52.*set MK8S_SERVICE_CIDR in .env", services)
+        assert "set MK8S_SUBNET_PREFIX in .env" in containers
+        monkeypatch.setenv("SERVICE_CIDR", "10.112.0.0/16")
+        monkeypatch.setenv("CONTAINER_CIDR", "10.99.0.0/24")
+        assert overlaps.from_admin("10.244.0.0/16") == []
+    monkeypatch.setattr(overlaps, "_HOST_NETWORK", os.devnull)
+    assert "were not compared" in overlaps.from_admin("10.244.0.0/16")[0]
+
+
+def test_when_no_subnet_is_free_for_compose_the_suggested_prefix_is_taken(home, monkeypatch):
+    monkeypatch.setattr(provision, "Project", MagicMock())  # an engine without networks
+    shell("ip route add 10.98.0.0/17 dev tun0 && ip route add 10.98.128.0/17 dev tun0")
+    options = UpOptions(endpoint=f"unix://{home.path}/engine.sock")
+    with pytest.raises(ClusterError) as raised:
+        provision.desired_spec(options, home, None)
+    variable, prefix = re.search(r"set (\w+), such as to (\S+)", str(raised.value)).groups()
+    monkeypatch.setenv(variable, prefix)
+    assert provision.desired_spec(options, home, None).settings["compose"][variable] == prefix
+    assert not network.clash(f"{prefix}.0/24", overlaps.machine_routes(4))
 
 
 def test_vpn_that_takes_all_traffic_is_named_with_a_rule_that_mends_it(home):
