@@ -48,6 +48,10 @@ def main(argv: list[str]) -> int:
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
+    except BlockingIOError as error:  # a check could not fork
+        finding = hostchecks.process_shortage()
+        print("error:", "\n".join(finding.lines()) if finding else error, file=sys.stderr)
+        return 1
     if not system.LINUX:
         results.insert(0, ("containers", hostchecks.Finding(system.NO_CONTAINERS)))
 
@@ -114,6 +118,8 @@ def _check_from_admin() -> int:
     print(f"{'ok' if report.healthy else 'error':9}cluster {report.cluster}")
     for problem in (*problems, *report.problems):
         print(textwrap.indent(problem, " " * 9))
+    for warning in report.warnings:
+        print(f"note     {warning}")
     works = report.healthy and _clusterprobe.prove(provider_of(Home(selection.COMPOSE)))
     print("\nthe machine was not checked, because this is a container of the cluster")
     return int(not works)
@@ -175,7 +181,7 @@ def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
         iptables=network.has_iptables(),
     )
     spec.rootless = spec.bridged and not has_root()
-    return hostchecks.Host(spec, network_error, accept_less=runtime is not None)
+    return hostchecks.Host(spec, network_error, accept_less=runtime is not None, is_thorough=True)
 
 
 def _firewall_detail() -> str:

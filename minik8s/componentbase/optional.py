@@ -10,6 +10,7 @@ Environment markers cannot express "not on musl", so ``setup.py`` and ``./mk8s``
 import importlib
 import importlib.util
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -66,8 +67,18 @@ def missing(module: str) -> str:
     return _advice(PACKAGES[module])
 
 
+def install_command(distribution: str) -> str:
+    """Return the command that adds a package to this Python's environment. One that uv has made lacks pip."""
+    python = shlex.quote(sys.executable)
+    if importlib.util.find_spec("pip"):
+        return f"{python} -m pip install {distribution}"
+    if shutil.which("uv"):
+        return f"uv pip install --python {python} {distribution}"
+    return f"{python} -m ensurepip && {python} -m pip install {distribution}"
+
+
 def _advice(package: Package) -> str:
-    install = f"{sys.executable} -m pip install {package.distribution}"
+    install = install_command(package.distribution)
     return (
         f"{package.needed_for} needs the package {package.distribution}, which is not installed: "
         f"run `{install}`; {package.remedy}"

@@ -57,5 +57,5 @@ def test_a_source_install_on_musl_does_not_require_cel():
 def test_a_feature_names_the_missing_package(module, use, error, monkeypatch):
     assert optional.missing(module) == ""
     monkeypatch.setitem(sys.modules, module, None)
-    with pytest.raises(error, match=f"-m pip install {optional.PACKAGES[module].distribution}"):
+    with pytest.raises(error, match=f"pip install .*{optional.PACKAGES[module].distribution}"):
         use()

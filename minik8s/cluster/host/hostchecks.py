@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import _trials, dockerhost, remedies, scope
+from minik8s.cluster.host import _limits, _trials, dockerhost, remedies, scope
 from minik8s.cluster.host.networking import firewall, network
 from minik8s.cluster.host.remedies import Command
 from minik8s.cluster.progress import Progress
@@ -32,6 +32,11 @@ _USER_NAMESPACES = "user namespaces"
 LINGERING = "lingering"
 _RESTART = "for each running cluster: mk8s down --name NAME --keep-boot && mk8s up --name NAME"
 _MIN_INODES = 1000
+#: Processes and threads: those without which no cluster starts, and those of one with a few pods.
+_MIN_TASKS = 15
+_USUAL_TASKS = 200
+#: Set to ``no`` to keep ``doctor`` from sending the machine's nameservers a query.
+_DNS_VARIABLE = "MK8S_DOCTOR_DNS"
 _UNKNOWN = "none, because the cause is unknown"
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
@@ -74,12 +79,14 @@ class Host(NamedTuple):
     - ``accept_less`` makes missing isolation a warning instead of an error. It is set if the user chose the runtime
       or the cluster already exists.
     - ``home`` is the cluster's directory, if it has one yet.
+    - ``is_thorough`` adds the trials that would delay a start.
     """
 
     spec: Spec
     why_not: str = ""
     accept_less: bool = False
     home: Home | None = None
+    is_thorough: bool = False
 
     @property
     def has_nodes(self) -> bool:
@@ -140,7 +147,7 @@ def _node_network(host: Host) -> Finding | None:
         iptables = _unusable_iptables()
         return finding._replace(fix=iptables.fix, commands=iptables.commands)
     if host.spec.runtime == "docker" and os.geteuid():
-        return finding._replace(fix="sudo mk8s up --runtime docker")
+        return finding._replace(fix=f"{remedies.up_as_root()} --runtime docker")
     if os.geteuid() == 0:
         return finding._replace(fix="start this container with --privileged")
     return finding._replace(fix=remedies.user_namespaces()[1], commands=_switch_commands())
@@ -223,10 +230,16 @@ def _absent_controllers(absent: list[str], missing: list[str]) -> Finding:
     return finding._replace(fix=remedies.controllers(disabled) if disabled else _UNKNOWN)
 
 
+def _unusable_cgroups(hierarchies: cgroups.Hierarchies, *, joins: bool) -> Finding | None:
+    if error := _trials.create_cgroups(hierarchies, joins=joins):
+        return Finding(f"a container's cgroup cannot be set up ({error})", "pods may not start", _UNKNOWN)
+    return None
+
+
 def _controllers(host: Host) -> Finding | None:
-    if not (missing := cgroups.missing_controllers(root=True)):
-        return None
     hierarchies = cgroups.mounted()
+    if not (missing := cgroups.missing_controllers(root=True)):
+        return _unusable_cgroups(hierarchies, joins=host.is_thorough)
     if not (why_not := cgroups.writable(hierarchies).why_not):
         return _absent_controllers(missing, missing)
     mounts = sorted(set(hierarchies.mounts.values()))
@@ -241,13 +254,14 @@ def _has_flag(path: str | Path, mount_flag: int) -> bool:
 
 
 def _delegation(host: Host) -> Finding | None:
-    if not (missing := cgroups.missing_controllers(root=False)):
-        return None
     hierarchies = cgroups.mounted()
+    if not (missing := cgroups.missing_controllers(root=False)):
+        # Only systemd may move a process there from a login session.
+        return _unusable_cgroups(cgroups.of_user_manager(hierarchies), joins=False)
     if hierarchies.version != 2:
-        return _lost_limits("without root, limits need cgroup v2", missing)._replace(fix="sudo mk8s up")
+        return _lost_limits("without root, limits need cgroup v2", missing)._replace(fix=remedies.up_as_root())
     if not scope.BOOTED.is_dir():
-        return _lost_limits("without root, limits need systemd", missing)._replace(fix="sudo mk8s up")
+        return _lost_limits("without root, limits need systemd", missing)._replace(fix=remedies.up_as_root())
     if absent := hierarchies.missing():
         return _absent_controllers(absent, missing)
     if not Path(f"/run/user/{outer_user()}/systemd").is_dir():
@@ -303,6 +317,25 @@ def _inotify(host: Host) -> Finding | None:
         brief = f"the kubelet polls files, because {condition}"
         return Finding(condition, lost, "" if commands else _UNKNOWN, commands=commands, brief=brief)
     return None
+
+
+def _processes(host: Host) -> Finding | None:
+    if not (host.is_thorough or _limits.has_low_ulimit()):
+        return None
+    finding = process_shortage()
+    return finding._replace(fatal=False) if finding and host.accept_less else finding
+
+
+def process_shortage() -> Finding | None:
+    """Try whether a cluster's processes and threads could start. If not, name the limit."""
+    if (room := _trials.start_threads(_USUAL_TASKS)) == _USUAL_TASKS:
+        return None
+    condition = f"only {room} more processes or threads can start"
+    finding = Finding(condition, "components and pods may fail to start", _UNKNOWN, fatal=room < _MIN_TASKS)
+    if limit := _limits.on_processes(room):
+        cause, fix = limit
+        return finding._replace(condition=f"{condition}, because {cause}", fix=fix, then=_RESTART)
+    return finding
 
 
 def _home(host: Host) -> Finding | None:
@@ -366,14 +399,28 @@ def _resolver(host: Host) -> Finding | None:
         lost = "nodes cannot resolve the names of registries"
         fix = "add an IPv4 nameserver to /etc/resolv.conf"
         return Finding("/etc/resolv.conf names IPv6 servers only", lost, fix, brief=lost)
-    return None
+    may_query = host.is_thorough and os.environ.get(_DNS_VARIABLE) != "no"
+    return _failing_nameservers(servers) if may_query else None
+
+
+def _failing_nameservers(servers: list[str]) -> Finding | None:
+    """Query the nameservers in order, as a lookup does, until one answers."""
+    failures = []
+    lost = "registries and other names outside the cluster may not resolve"
+    for server in servers:
+        if not (failure := _trials.query(server)):
+            lost = f"lookups may be slow, although {server} answers"
+            break
+        failures.append(f"{server} {failure}")
+    condition = f"of the nameservers in /etc/resolv.conf, {', and '.join(failures)}"
+    return Finding(condition, lost, _UNKNOWN) if failures else None
 
 
 def _package(module: str) -> Finding | None:
     if not optional.missing(module):
         return None
     package = optional.PACKAGES[module]
-    fix = f"{remedies.pip_install(package.distribution)} ({package.remedy})"
+    fix = f"{remedies.pip_install(package.distribution)}  # {package.remedy}"
     return Finding(f"{package.distribution} is not installed", f"{package.needed_for} does not work", fix)
 
 
@@ -419,6 +466,7 @@ class Check(NamedTuple):
 
 
 CHECKS = (
+    Check("processes", lambda host: system.LINUX, _processes, is_required=True),
     Check(_USER_NAMESPACES, lambda host: host.native and not has_root(), _user_namespaces, is_required=True),
     Check("node network", lambda host: host.has_nodes, _node_network),
     Check("iptables", lambda host: host.has_nodes and host.spec.bridged, _iptables),

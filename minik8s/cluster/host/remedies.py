@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.componentbase import optional
 from minik8s.componentbase.linux.privileges import outer_user
 
 _CNI = "containernetworking-plugins"
@@ -63,6 +64,12 @@ def sudo() -> str:
     return "sudo " if outer_user() else ""
 
 
+def up_as_root() -> str:
+    """Return ``sudo mk8s up`` with the program spelt out, because sudo resets PATH."""
+    program = [launcher] if (launcher := os.environ.get("MK8S_COMMAND")) else [sys.executable, "-m", "minik8s"]
+    return shlex.join(["sudo", *program, "up"])
+
+
 def shown(commands: Iterable[Command]) -> str:
     """Return commands as one line for this user's shell."""
     return " && ".join(command.one_line(sudo()) for command in commands)
@@ -101,7 +108,7 @@ def install(package: str) -> str:
 
 
 def pip_install(distribution: str) -> str:
-    return f"{shlex.quote(sys.executable)} -m pip install {distribution}"
+    return optional.install_command(distribution)
 
 
 def _sysctl(name: str) -> str:
@@ -142,7 +149,10 @@ def user_namespaces() -> tuple[str, str]:
         return f"{name}=0", shown(commands)
     if apparmor_restricts():
         return f"AppArmor forbids user namespaces ({_APPARMOR}=1)", f"sudo sysctl -w {_APPARMOR}=0"
-    return "", "the cause is unknown; root needs no user namespace: sudo mk8s up (a container needs --privileged)"
+    return (
+        "",
+        f"{up_as_root()}  # the cause is unknown, but root needs no user namespace; a container needs --privileged",
+    )
 
 
 def apparmor_profile() -> str:

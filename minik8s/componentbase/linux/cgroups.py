@@ -100,6 +100,10 @@ def missing_controllers(root: bool) -> list[str]:
         return writable(hierarchies).missing()
     if hierarchies.version != 2:
         return list(CONTROLLERS)
+    return of_user_manager(hierarchies).missing()
+
+
+def of_user_manager(hierarchies: Hierarchies) -> Hierarchies:
+    """Return the subtree of a v2 hierarchy that belongs to this user's systemd."""
     uid = outer_user()
-    user_manager = f"{hierarchies.mounts['']}/user.slice/user-{uid}.slice/user@{uid}.service"
-    return Hierarchies(2, {"": user_manager}).missing()
+    return Hierarchies(2, {"": f"{hierarchies.mounts['']}/user.slice/user-{uid}.slice/user@{uid}.service"})

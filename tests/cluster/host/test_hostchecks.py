@@ -5,6 +5,8 @@ import shutil
 import subprocess
 import sys
 import sysconfig
+import venv
+import zipfile
 from types import SimpleNamespace
 
 import pytest
@@ -21,6 +23,7 @@ from tests.e2e.running import ROOT
 pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables")]
 needs_uidmap = pytest.mark.binary("newuidmap")
 
+AS_ROOT = remedies.up_as_root()
 #: With a process namespace too, so that nothing outlives the command.
 ISOLATED = ("unshare", "--net", "--cgroup", "--pid", "--kill-child", "--mount-proc")
 #: A machine that has everything. A test's script changes it, and may set ``become``: what goes before the command.
@@ -41,8 +44,19 @@ nobody() {
 program() { mkdir -p /run/bin; PATH=/run/bin:$PATH; printf '#!/bin/sh\\n%s\\n' "$2" >/run/bin/$1; chmod +x /run/bin/$1; }
 # An apt-get whose packages bring back what `hide` has hidden.
 apt() {
+    engine=$(command -v containerd || true)
     iptables=$(realpath "$(command -v iptables)"); uidmap=$(realpath "$(command -v newuidmap)")
-    program apt-get "case \\$3 in iptables) umount $iptables;; uidmap) umount $uidmap;; esac"
+    program apt-get "case \\$3 in iptables) umount $iptables;; uidmap) umount $uidmap;; containerd) umount $engine;; esac"
+}
+# A nameserver at an address, which answers with a response code. Queries cannot leave this network namespace.
+python=$1
+dns() {
+    export MK8S_DOCTOR_DNS=yes; ip address add $1 dev lo
+    "$python" -Sc "import os, socket
+server = socket.socket(type=socket.SOCK_DGRAM); server.bind(('$1', 53))
+if not os.fork():
+    while True:
+        query, client = server.recvfrom(512); server.sendto(query[:2] + bytes([129, $2]) + query[4:], client)"
 }
 # Only the user's own namespace can be created.
 confined() {
@@ -86,7 +100,9 @@ def mk8s_on(python_on):
 
 
 def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path):
-    code, said = mk8s_on("cgroup2; put /sys/fs/cgroup/cgroup.controllers 'cpu memory pids'", "doctor", "--strict")
+    code, said = mk8s_on(
+        "dns 192.0.2.53 0; cgroup2; put /sys/fs/cgroup/cgroup.controllers 'cpu memory pids'", "doctor", "--strict"
+    )
     assert (code, said.splitlines()[-1]) == (0, "mk8s up has all that it needs here"), said
     assert not (tmp_path / "home").exists()
 
@@ -132,6 +148,14 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
         ),
         ("mkdir home; mount -t tmpfs -o size=15m home home", "home", "has little room", "may not start", "free some"),
         ("mkdir home; mount -t tmpfs -o nr_inodes=40 home home", "home", "free inodes", "may not start", "free some"),
+        ("dns 192.0.2.53 5", "resolver", "192.0.2.53 answers REFUSED", "registries", "unknown"),
+        (
+            "dns 192.0.2.54 0; echo '\nnameserver 192.0.2.54' >>/etc/resolv.conf",
+            "resolver",
+            "192.0.2.53 cannot be asked (Network is unreachable)",
+            "slow, although 192.0.2.54 answers",
+            "unknown",
+        ),
         ("put /etc/resolv.conf 'nameserver 2001:db8::1'", "resolver", "IPv6 servers only", "registries", "IPv4"),
         pytest.param("nobody 4242", "subordinate ids", "be mapped (newuidmap: ", "users", "newgrp", marks=needs_uidmap),
         (
@@ -142,7 +166,7 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
             "polls",
             "sysctl -w fs.inotify.max_user_instances=",
         ),
-        ("user; cgroup2", "systemd delegation", "limits need systemd", "memory limits", "sudo mk8s up"),
+        ("user; cgroup2", "systemd delegation", "limits need systemd", "memory limits", AS_ROOT),
         (
             "user; cgroup2; put /sys/fs/cgroup/cgroup.controllers 'cpu memory pids'; mkdir -p /run/systemd/system",
             "systemd delegation",
@@ -150,8 +174,8 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
             "memory limits",
             "loginctl enable-linger",
         ),
-        ("confined", "user namespaces", "user namespaces are not allowed", "no volume", "sudo mk8s up"),
-        ("confined", "node network", "does not let users make", "no cluster DNS", "sudo mk8s up"),
+        ("confined", "user namespaces", "user namespaces are not allowed", "no volume", AS_ROOT),
+        ("confined", "node network", "does not let users make", "no cluster DNS", AS_ROOT),
     ],
     ids=lambda value: value if len(value) < 20 else "",
 )
@@ -167,7 +191,7 @@ def test_doctor_names_the_condition_the_loss_and_the_fix(mk8s_on, script, check,
 
 #: Breaks the host under a running cluster, and runs the fix that ``doctor`` prints.
 UNDER_A_CLUSTER = r"""
-python=$1; mk8s() { "$python" -m minik8s.cli "$@"; }
+mk8s() { "$python" -m minik8s.cli "$@"; }
 mk8s up --name shop
 for breakage in 'echo 0 >/proc/sys/net/ipv4/ip_forward' 'iptables -t nat -F'; do
     eval "$breakage"
@@ -225,6 +249,75 @@ def test_the_fix_as_printed_mends_the_machine(mk8s_on, tmp_path, script, check, 
     _, said = mk8s_on(f"{script}; check='{check}'{MEND}", "doctor")
     assert fix in (tmp_path / "fix").read_text(), (tmp_path / "before").read_text()
     assert f"ok       {check}" in said, said
+
+
+@pytest.mark.binary("containerd", "ctr", "runc", "newuidmap")
+def test_the_fix_as_printed_installs_containerd(mk8s_on, tmp_path):
+    _, said = mk8s_on(f"apt; hide containerd; check='container engine'{MEND}", "doctor", "--runtime=containerd")
+    assert "install -y containerd" in (tmp_path / "fix").read_text()
+    assert "ok       container engine" in said, said
+
+
+@pytest.mark.parametrize("limit", [1, 60])
+def test_a_low_limit_on_processes_is_named_and_the_fix_raises_it(mk8s_on, tmp_path, limit):
+    (tmp_path / "inside").write_text(
+        f"user='setpriv --reuid={3_000_000 + os.getpid()} --inh-caps=+dac_read_search --ambient-caps=+dac_read_search'\n"
+        f'ulimit -S -u {limit}; $user "$@" >before 2>&1\n'
+        'eval "$(sed -n "s/^ *fix: //p" before | head -n 1)"; $user "$@"'
+    )
+    _, said = mk8s_on("export MK8S_HOME=/run/home; become='bash inside'", "doctor")
+    assert f"can start, because ulimit -u is {limit}:" in (tmp_path / "before").read_text()
+    assert "ok       processes" in said, said
+
+
+def test_cgroups_that_look_usable_are_tried_and_left_as_they_were(mk8s_on):
+    script = f"""cgroup2; mkdir /run/all; mount -t cgroup2 none /run/all; own=/run/all/shallow-{os.getpid()}
+        mkdir $own; echo 2 >$own/cgroup.max.depth; mount --bind $own /sys/fs/cgroup
+        put /sys/fs/cgroup/cgroup.controllers 'cpu memory pids'; "$@" || true; umount -l /sys/fs/cgroup; exec rmdir $own"""
+    code, said = mk8s_on(script, "doctor")
+    assert "cgroup cannot be set up (/sys/fs/cgroup/minik8s-check-" in said
+    assert code == 0, said
+
+
+#: A user without user namespaces is sent to sudo, which resets PATH. That cluster lacks node networks at first.
+WITH_SUDO = r"""
+mk8s() { "$python" -m minik8s.cli "$@"; }
+sudo() { PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
+unset MK8S_COMMAND; trap 'mk8s down --purge' EXIT
+confined; $become "$python" -m minik8s.cli doctor >checked
+$become "$python" -m minik8s.cli up; $become "$python" -m minik8s.cli down
+eval "$(sed -n 's/^ *fix: //p' checked | head -n 1)" >started 2>&1
+eval "$(sed -n '/created without node networks/,$ s/^ *fix: //p' started | head -n 1)"
+mk8s doctor
+exit
+"""
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_sudo_and_a_purge_as_printed_give_a_cluster_its_node_networks(python_on):
+    code, said = python_on(WITH_SUDO, "-c", "")
+    assert "ok       NetworkPolicy: " in said, said
+    assert code == 0
+
+
+@pytest.mark.long
+def test_the_fix_as_printed_installs_a_package_even_without_pip(tmp_path, monkeypatch):
+    venv.create(tmp_path / "my env", symlinks=True)
+    python = tmp_path / "my env/bin/python"
+    with zipfile.ZipFile(tmp_path / "google_re2-1-py3-none-any.whl", "w") as wheel:
+        wheel.writestr("re2.py", "")
+        wheel.writestr("google_re2-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: google-re2\nVersion: 1\n")
+        wheel.writestr("google_re2-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        wheel.writestr("google_re2-1.dist-info/RECORD", "")
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "executable", str(python))
+        patch.setattr("importlib.util.find_spec", lambda name: None)
+        patch.delitem(sys.modules, "re2", raising=False)
+        patch.setenv("PATH", str(tmp_path))
+        fix = hostchecks._package("re2").fix
+    subprocess.run(["/bin/sh", "-c", fix], env={"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(tmp_path)}, check=True)
+    assert subprocess.run([python, "-Ic", "import re2"], check=False).returncode == 0
 
 
 @pytest.mark.binary("ps")  # its package has sysctl
@@ -413,4 +506,4 @@ def test_missing_cel_library_is_reported_even_for_a_cluster_with_no_nodes(monkey
     monkeypatch.setattr(optional, "missing", lambda module: "missing" if module == "cel_expr_python" else "")
     [finding] = hostchecks.findings(hostchecks.Host(Spec("api", nodes=0)))
     assert "validation rules" in finding.lost
-    assert "-m pip install cel-expr-python" in finding.fix
+    assert optional.install_command("cel-expr-python") in finding.fix
