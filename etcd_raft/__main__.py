@@ -7,7 +7,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase import lazyimport
+from minik8s.componentbase import exitcause, lazyimport
 from minik8s.componentbase.host import system
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def main(argv: list[str] | None = None) -> int:
     try:
         return _run(config)
     except (FlagError, Fatal, OSError) as error:
-        print(f"error: {error}", file=sys.stderr)
+        print(f"error: {exitcause.describe(error)}", file=sys.stderr)
         return 1
 
 

@@ -10,7 +10,7 @@ import signal
 from collections.abc import Coroutine
 from typing import Any
 
-from minik8s.componentbase import clock, clocksteps, debugging, heap, logs, wait
+from minik8s.componentbase import clock, clocksteps, debugging, exitcause, heap, logs, wait
 from minik8s.componentbase.host import system
 from minik8s.componentbase.world import MACHINE
 
@@ -49,7 +49,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             return runner.run(supervised())
     except OSError as error:
-        log.error("%s", error)
+        log.error("%s", exitcause.describe(error))
         return 1
     finally:
         # A closed uvloop leaves its signal handlers installed, which would make the process ignore these signals.

@@ -62,6 +62,10 @@ def test_joined_hosts_pods_reach_all_others_and_the_host_can_leave(lan: Lan, fir
     assert not list(second.parent.glob("**/ca.key")), "the authority's key stays where it is"
     assert_opens_only(first, api_and_store(first, "etcd-0" if first.spec.has_store_address else ""))
     assert_opens_only(second, NODE)
+    proof = first.mk8s("doctor").stdout
+    assert "ok       Service: it answers across far, node-1" in proof
+    assert "ok       NetworkPolicy: " in proof
+    assert "run mk8s doctor on a control plane" in second.mk8s("doctor").stdout
 
     services = [node_port_service(name) for name in ("here", "there")]
     first.apply(pod_on("node-1", "here"), pod_on("far", "there"), *services)

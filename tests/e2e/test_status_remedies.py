@@ -5,6 +5,8 @@ import shlex
 
 import pytest
 
+from minik8s.cluster.operations.health import lockouts
+from minik8s.cluster.providers.registry import provider_of
 from tests.e2e.running import Running
 from tests.waiting import eventually
 
@@ -29,6 +31,9 @@ def test_the_commands_of_status_mend_the_cluster(tmp_path):
         repeated = cluster.up()
         run_as_printed((repeated.stdout + repeated.stderr).partition("started without iptables")[2])
         assert cluster.spec.iptables
+
+        _, _, command = lockouts.unknown_cause(provider_of(cluster.home), "apiserver-0").partition(": mk8s ")
+        assert cluster.home.log("apiserver-0").read_text().splitlines()[-1] in cluster.mk8s(*command.split()).stdout
 
         cluster.mk8s("pause", "scheduler", "--name", cluster.name)
         follow_advice("is paused")

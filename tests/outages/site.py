@@ -111,7 +111,10 @@ class Site:
         role = self.control_planes if lost in self.control_planes else self.workers
         [node] = lost.spec.node_names
         eventually(lambda: not is_ready(through.get("node", node)), f"{node} is NotReady", 150, interval=1)
-        through.mk8s("node", "remove", node)
+        removal = f"node remove {node}"
+        if role is self.control_planes:  # as status advises it
+            removal = re.search(rf"mk8s ({removal} .*)", "\n".join(through.status()["problems"]))[1]
+        through.mk8s(*shlex.split(removal))
         role.remove(lost)
         new = self.new_machine(lost.hostname.rstrip("0123456789"))
         self.join(new, through=through)

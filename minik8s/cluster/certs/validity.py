@@ -55,6 +55,14 @@ def of_cluster(pki: Path, name: str) -> str:
     return f"{cause}; if the clock is wrong, set it; otherwise renew the certificates: mk8s up --name {name}"
 
 
+def of_worker(pki: Path, name: str) -> str:
+    """Like :func:`of_cluster`, on a worker. It has no CA key, and needs a valid certificate to ask for the next."""
+    if not (cause := _first_invalid({str(file): file.read_bytes() for file in sorted(pki.glob("*.crt"))})):
+        return ""
+    leave = f"mk8s down --name {name}, which deletes this node's volumes"
+    return f"{cause}; if the clock is wrong, set it; otherwise join the cluster anew, after {leave}"
+
+
 def of_connection(error: BaseException, authority: bytes, client: bytes) -> str:
     """Return the cause and remedy if the time explains a failed connection, else ``""``.
 

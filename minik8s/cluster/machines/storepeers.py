@@ -149,8 +149,18 @@ async def problems(home: Home, spec: Spec, *, is_running: bool) -> list[str]:
     if reason := await exclusion(home, record, await views(home, record.others)):
         return [f"{reason}; {rejoin_advice(home)}"]
     if is_running and not await with_quorum(home, machine.store_urls(spec) + record.others):
-        return [f"the store has no quorum: {reset_advice(home)}"]
+        return [f"the store has no quorum: {await _quorum_advice(home, machine.store_urls(spec), record.others)}"]
     return []
+
+
+async def _quorum_advice(home: Home, own: list[str], others: list[str]) -> str:
+    """Advise a reset, which splits a living cluster, only if this machine is sound and the others are silent."""
+    answering = {view.url for view in await views(home, own + others)}
+    if silent := [url for url in own if url not in answering]:
+        return f"this machine's own member does not answer at {silent[0]}, so the others may be sound"
+    if len(answering) > len(own + others) // 2:
+        return "a majority of its members answer, but they complete no read; the cause is unknown"
+    return f"no answer from {', '.join(url for url in others if url not in answering)}; {reset_advice(home)}"
 
 
 async def _wait_for_change(home: Home, record: Record, seen: list[View]) -> None:

@@ -14,6 +14,7 @@ from minik8s.cluster.operations._phases import journal
 from minik8s.cluster.operations.health import _crashes, lockouts, stalecode
 from minik8s.cluster.operations.health.readiness import is_ready
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
+from minik8s.cluster.planning.machine import name as machine_name
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import snapshotschedule
@@ -91,8 +92,11 @@ def status_of(home: Home) -> Status:
 
 def network_overlaps(provider: Provider) -> list[str]:
     """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
-    is_in_container = CLONE_VARIABLE in os.environ
-    return [] if is_in_container else overlaps.problems(provider.spec)
+    spec = provider.spec
+    if CLONE_VARIABLE in os.environ:
+        return overlaps.from_admin(spec.cluster_cidr)
+    is_clone = not provider.home.exists()
+    return overlaps.of_clone(spec.service_cidr, spec.cluster_cidr) if is_clone else overlaps.problems(spec)
 
 
 async def collect(home: Home) -> Status:
@@ -156,8 +160,22 @@ async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
         report.problems.append(f"cannot list the machines: {str(error) or type(error).__name__}")
     for machine in report.machines:
         if machine.role == _machines.CONTROL_PLANE and not machine.ready:
-            removal = f"mk8s node remove {machine.name} --name {home.name}"
-            report.problems.append(f"control plane {machine.name} is not ready; if it is lost for good: {removal}")
+            report.problems.append(_unready_control_plane(machine, report, spec))
+
+
+def _unready_control_plane(plane: "Machine", report: Status, spec: Spec) -> str:
+    """Advise a removal only where ``node remove`` works, and for a machine of which no part is seen to run."""
+    problem = f"control plane {plane.name} is not ready"
+    if is_control_plane(spec) and plane.name == machine_name(spec):
+        return f"{problem}: it is this machine, whose API server fails at {plane.address}"
+    if _machines.UP in plane.members.values():
+        return f"{problem}, but its store member answers: run mk8s status there"
+    if any(node.ready and node.name in plane.nodes for node in report.nodes):
+        return f"{problem}, but its node is still Ready: run mk8s status there"
+    removal = f"mk8s node remove {plane.name}"
+    if not is_control_plane(spec):
+        return f"{problem}; if it is lost for good, on another control plane: {removal}"
+    return f"{problem}; if it is lost for good: {removal} --name {report.cluster}"
 
 
 def _damaged_members(home: Home, rows: list[Row]) -> list[str]:
@@ -202,7 +220,8 @@ async def _nodes(provider: Provider, report: Status) -> list[NodeRow]:
         from minik8s.cluster.certs import validity  # slow to import
 
         report.problems.append(f"the API server does not answer: {str(error) or type(error).__name__}")
-        if clock_problem := validity.of_cluster(provider.home.pki, report.cluster):
+        explain = validity.of_cluster if is_control_plane(spec) else validity.of_worker
+        if clock_problem := explain(provider.home.pki, report.cluster):
             report.problems.append(clock_problem)
         return []
     rows = []
