@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.options import _mounts
+from minik8s.kubelet.options import parse_node_mounts
 from minik8s.kubelet.volumes.nodefiles import NodeFiles
 
 
@@ -57,7 +57,7 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("source")
     parser.add_argument("destination")
     parser.add_argument("--root-dir", required=True, help="the kubelet's --root-dir")
-    parser.add_argument("--node-mounts", type=_mounts, default=[], help="the kubelet's --node-mounts")
+    parser.add_argument("--node-mounts", type=parse_node_mounts, default=[], help="the kubelet's --node-mounts")
     parser.add_argument("--cni-files", action="store_true", help="the node has network plugins' directories of its own")
     parser.add_argument("--runs-plugins", action="store_true", help="the kubelet calls CNI plugins")
     options = parser.parse_args(argv)

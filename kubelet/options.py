@@ -81,7 +81,7 @@ def _reservation(text: str) -> dict[str, int]:
     return reserved
 
 
-def _mounts(text: str) -> list[NodeMount]:
+def parse_node_mounts(text: str) -> list[NodeMount]:
     mounts = []
     for part in parts(text):
         match = _MOUNT.fullmatch(part)
@@ -204,7 +204,7 @@ class Options(Connecting, TlsOptions, Logging):
         read=_capacity,
     )
     node_mounts: list[NodeMount] = flag(
-        "", "hostPath mappings from node path to machine path: /data=/home/me/data,...", read=_mounts
+        "", "hostPath mappings from node path to machine path: /data=/home/me/data,...", read=parse_node_mounts
     )
     cpu_manager_policy: str = flag(
         "none",

@@ -48,14 +48,15 @@ def is_multiple_assignment(node: ast.Assign) -> bool:
 
 
 def imports_foreign_private_name(node: ast.Import | ast.ImportFrom, folder: str) -> bool:
-    """Whether a statement in ``folder`` imports a module or name with a leading underscore from outside of its folder."""
+    """Whether a statement in ``folder`` imports a private name, or a private module from outside of its parent."""
     prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
     for alias in node.names:
         root, *path = f"{prefix}{alias.name}".split(".")
         for depth, part in enumerate(path):
             if root == "minik8s" and part.startswith("_") and not part.startswith("__"):
-                is_package = source_path("/".join(path[:depth])).is_dir()
-                if not PurePath(folder).is_relative_to(PurePath(*path[: depth if is_package else depth - 1])):
+                place = source_path("/".join(path[: depth + 1]))
+                is_module = place.is_dir() or place.with_suffix(".py").exists()
+                if not is_module or not PurePath(folder).is_relative_to(PurePath(*path[:depth])):
                     return True
     return False
 
@@ -73,7 +74,7 @@ def layout_violations(source: str, folder: str) -> Iterator[tuple[int, str]]:
                 yield node.lineno, "replace the nested conditional expression with if statements"
             case ast.Import() | ast.ImportFrom() if folder.partition("/")[0] not in MAY_IMPORT_PRIVATE_NAMES:
                 if imports_foreign_private_name(node, folder):
-                    yield node.lineno, "this name is private to its folder: give it a plain name"
+                    yield node.lineno, "this is private: use a plain name, in a module that you may import"
 
 
 def test_all_source_follows_the_layout_rules():
@@ -83,6 +84,12 @@ def test_all_source_follows_the_layout_rules():
         source = (REPOSITORY / path).read_text()
         violations += [f"{path}:{number}: {fix}" for number, fix in layout_violations(source, folder)]
     assert not violations, "\n".join(violations)
+
+
+def test_no_test_file_is_imported():
+    statement = re.compile(r"^ *(from|import) tests\b.*\btest_", re.MULTILINE)
+    importers = [path for path in (REPOSITORY / "tests").rglob("*.py") if statement.search(path.read_text())]
+    assert not importers, "move what the tests share into a fixture or a support module"
 
 
 def test_programs_are_run_in_one_way():
@@ -108,7 +115,7 @@ def test_programs_are_run_in_one_way():
         ("from minik8s.cli.util import _warnings", 1),
         ("from minik8s.cli.util.flags import _seconds", 1),
         ("from minik8s.cli import _kind", 0),
-        ("from minik8s.cli.cmd.get import _helper", 0),
+        ("from minik8s.cli.cmd.get import _helper", 1),
         ("from minik8s.cluster.__main__ import main", 0),
     ],
     ids=lambda value: str(value)[:48],

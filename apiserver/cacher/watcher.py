@@ -176,7 +176,7 @@ class Watcher:
         """Encode and return the next part of the backlog, which may be empty."""
         part = []
         size = 0
-        clock = self._outbox._clock
+        clock = self._outbox._clock  # noqa: SLF001
         deadline = clock() + _BACKLOG_SECONDS
         for data in self._backlog or ():
             part.append(data)

@@ -29,22 +29,22 @@ _POD_FLAGS |= {"since", "since-time", "timestamps"}
 async def print_log(session: Session, options: LogsOptions) -> bool:
     """Print the log of the component that the command names. Return False if it is about pods."""
     try:
-        selected = await _select(session, options)
+        selected = await select(session, options)
         if selected:
             provider, name = selected
-            _write(provider.log(name, tail=options.tail, follow=options.follow))
+            write(provider.log(name, tail=options.tail, follow=options.follow))
     except ClusterError as error:
         raise CliError(str(error)) from None
     return selected is not None
 
 
-def _write(log: Iterator[bytes]) -> None:
+def write(log: Iterator[bytes]) -> None:
     for data in log:
         sys.stdout.buffer.write(data.replace(b"\x1b", b"^["))  # components log names and messages that users chose
         sys.stdout.buffer.flush()
 
 
-async def _select(session: Session, options: LogsOptions) -> tuple[Provider, str] | None:
+async def select(session: Session, options: LogsOptions) -> tuple[Provider, str] | None:
     """Return the provider and the name of the component that the command names, or None if it is about pods.
 
     A pod wins over a component of the same name, unless the name is written ``component/NAME``.

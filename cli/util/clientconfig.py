@@ -50,7 +50,7 @@ def load_config(options: ConnectionOptions, path: str | None, context: str = "")
         if needs_kubeconfig or isinstance(error, InvalidConfig):
             raise
         config = Config(server_url(options.server))
-    overrides = _identity_flags(options)
+    overrides = identity_flags(options)
     if options.token:
         overrides |= {"token": options.token, "token_file": ""}
     if options.tls_server_name:
@@ -103,7 +103,7 @@ def _read(path: str) -> bytes:
         raise ConfigError(f"unable to read {path}: {str(error.strerror).lower()}") from None
 
 
-def _identity_flags(options: ConnectionOptions) -> dict[str, Any]:
+def identity_flags(options: ConnectionOptions) -> dict[str, Any]:
     """Return the client Config fields set by ``--as``, the ``--as-*`` flags, ``--username`` and ``--password``.
 
     As in kubectl, each flag overrides only its own field of the kubeconfig.

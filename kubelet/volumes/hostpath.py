@@ -43,7 +43,7 @@ class HostPaths:
 
     def find(self, name: str) -> Path:
         """Return the machine's path for the node's path ``name``."""
-        path = _normalize(name)
+        path = normalize(name)
         mount = self._mount(path)
         if mount is None:
             return Path(name)
@@ -69,11 +69,11 @@ class HostPaths:
 
     def readonly(self, name: str) -> bool:
         """Return whether the node's path ``name`` lies in a read-only mount."""
-        mount = self._mount(_normalize(name))
+        mount = self._mount(normalize(name))
         return mount is not None and mount.readonly
 
 
-def _normalize(name: str) -> str:
+def normalize(name: str) -> str:
     """Normalize a path, including a leading ``//``, which POSIX preserves but Linux treats as ``/``."""
     return "/" + posixpath.normpath(name).lstrip("/")
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from minik8s.kubelet import cnifiles
 from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
-from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount, _normalize
+from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount, normalize
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ class NodeFiles(HostPaths):
         super().__init__([*mounts, *node, self._logs])
 
     def find(self, name: str) -> Path:
-        path = _normalize(name)
+        path = normalize(name)
         mount = self._mount(path)
         if mount is self._logs and path != PUBLIC_LOGS and os.path.lexists(path):
             return Path(path)
@@ -59,7 +59,7 @@ class NodeFiles(HostPaths):
 
     def place(self, name: str, kind: str) -> Path:
         machine_path = self.find(name)
-        if kind not in _CREATING_TYPES or self._mount(_normalize(name)) is not None:
+        if kind not in _CREATING_TYPES or self._mount(normalize(name)) is not None:
             return machine_path
         if self._cni_files and machine_path.is_relative_to(self._cni_files):
             machine_path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
@@ -73,14 +73,14 @@ class NodeFiles(HostPaths):
 
     def own_place(self, name: str) -> Path | None:
         """Return where to put a file that only this node is to have at ``name``; None if the machine has that path."""
-        path = _normalize(name)
+        path = normalize(name)
         found = self.find(path)
         if found != Path(path) or self._mount(path) not in (None, self._logs):
             return found
         return None if os.path.lexists(path) else self._own_path(path)
 
     def below(self, name: str) -> list[NodeMount]:
-        prefix = _normalize(name).rstrip("/") + "/"
+        prefix = normalize(name).rstrip("/") + "/"
         mounts = []
         plugin_directories = cnifiles.STANDARD_DIRECTORIES if self._cni_files and self._runs_plugins else ()
         for path in (PUBLIC_ROOT, PUBLIC_LOGS, _POD_LOGS, _LOG_LINKS, *plugin_directories):

@@ -210,8 +210,8 @@ def milli(text: str | int | float) -> int:
 
 def compare(a: str, b: str) -> int:
     """Compare two quantity strings and return -1, 0 or 1."""
-    left = parse(a)._nanos()
-    right = parse(b)._nanos()
+    left = parse(a)._nanos()  # noqa: SLF001
+    right = parse(b)._nanos()  # noqa: SLF001
     return (left > right) - (left < right)
 
 

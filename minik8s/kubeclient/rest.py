@@ -126,15 +126,15 @@ class Client:
     def with_own_pool(self) -> "Client":
         """Return a client like this one whose requests never wait behind this one's. Close it separately."""
         other = copy.copy(self)
-        other._http = self._new_transport()
+        other._http = self._new_transport()  # noqa: SLF001
         return other
 
     def impersonating(self, user: str, groups: tuple[str, ...] = (), *, timeout: float = 30.0) -> "Client":
         """Return a client that acts as another user on this one's connections. Do not close it."""
         other = copy.copy(self)
         other.config = self.config._replace(as_user=user, as_groups=groups)
-        other._identity = other.config.identity_headers()
-        other._timeout = timeout
+        other._identity = other.config.identity_headers()  # noqa: SLF001
+        other._timeout = timeout  # noqa: SLF001
         return other
 
     async def __aenter__(self) -> "Client":

@@ -5,6 +5,9 @@ time, and while one is connected it also passes when the test does not wait. Suc
 While one is attached, or may still be starting, a test's timeouts last as long in real time (``waits_for_program``).
 """
 
+# The classes of this module work on each other, as the two ends of a connection.
+# ruff: noqa: SLF001
+
 import asyncio
 import contextlib
 import functools

@@ -4,6 +4,9 @@ As with TCP, a connection never loses or reorders bytes: a partition holds them 
 discards them. Buffers are unbounded, so writers see no back-pressure. There is no TLS.
 """
 
+# The classes of this module work on each other, as the two ends of a connection.
+# ruff: noqa: SLF001
+
 import asyncio
 import errno
 import itertools

@@ -391,6 +391,6 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
     from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 
     configured = ClusterConfigFile(config, options.upstream, options.kubernetes_version)
-    for note in configured._notes:
+    for note in configured.notes:
         print(f"Warning: {config}: {note}", file=sys.stderr)
     return temporary.start(options, progress, configured.up), configured.manifests

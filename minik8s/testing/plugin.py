@@ -257,7 +257,7 @@ def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]
     and ``kill``.
     """
     environment = _environment(request.config)
-    environment.is_for_all_tests |= not _takes_cluster(request._pyfuncitem)  # by a name that was computed
+    environment.is_for_all_tests |= not _takes_cluster(request._pyfuncitem)  # by a name that was computed  # noqa: SLF001
     environment.activate()  # also if the start fails
     running = _clusters(getattr(request, "param", {}))
     with providing(request.config, running):
@@ -350,7 +350,7 @@ def _takes_cluster(item: pytest.Item) -> bool:
     parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
     pending = [name for name in (*constants, *parameters) if isinstance(name, str)]
     for name in pending:  # it grows by the arguments of each fixture
-        requested = item.session._fixturemanager.getfixturedefs(name, item) or ()
+        requested = item.session._fixturemanager.getfixturedefs(name, item) or ()  # noqa: SLF001
         if name in _PROVIDERS and _is_ours(name, requested):
             return True
         pending += {argument for each in requested for argument in each.argnames} - set(pending)

@@ -29,14 +29,14 @@ async def create(engine: Engine, name: str, config: dict[str, Any], seccomp_path
     image = await engine.call("inspect_image", config["Image"])  # resolves a short name as Docker does
     body = spec(config, seccomp_path) | {"name": name, "image": image["Id"], "raw_image_name": config["Image"]}
     body["r_limits"] = [
-        _rlimit("nofile", resource.RLIMIT_NOFILE, objects._OPEN_FILES),
+        _rlimit("nofile", resource.RLIMIT_NOFILE, objects.OPEN_FILES),
         _rlimit("nproc", resource.RLIMIT_NPROC, int(Path("/proc/sys/kernel/pid_max").read_text())),
     ]
     return str(orjson.loads(await _post(engine, "/containers/create", body))["Id"])
 
 
 def _rlimit(name: str, number: int, default: int) -> dict[str, Any]:
-    limit = objects._rlimit(number, default)
+    limit = objects.rlimit(number, default)
     return {"type": name, "soft": limit, "hard": limit}
 
 

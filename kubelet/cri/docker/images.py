@@ -45,11 +45,11 @@ class DockerImages:
         details = await self._inspect(image)
         return self._image(details) if details is not None else None
 
-    async def _config(self, image: str) -> dict[str, Any]:
+    async def image_config(self, image: str) -> dict[str, Any]:
         """Return what an image sets for its containers; empty if the engine lacks it."""
         return (await self._find(self.engine_name(image)) or {}).get("Config") or {}
 
-    async def _pullable_id(self, image_id: str) -> str:
+    async def pullable_id(self, image_id: str) -> str:
         """Return a container status's ``imageID`` as cri-dockerd does: by repository and digest, if it has those."""
         details = await self._find(image_id)
         digests = self._image(details).repo_digests if details else []

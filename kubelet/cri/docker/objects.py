@@ -25,7 +25,7 @@ _OWN = (TYPE, SANDBOX_ID, LOG_PATH, NODE, ROOT_DIR, METADATA)
 _NAME_PREFIX = "mk8s"
 # The kubelet does not label volumes, so a container that SELinux confines could not read them.
 _NO_SELINUX = "label=disable"
-_OPEN_FILES = 1 << 20
+OPEN_FILES = 1 << 20
 #: Compose puts these on the images that it builds, and containers inherit an image's labels.
 _COMPOSE_LABELS = ("com.docker.compose.project", "com.docker.compose.service")
 
@@ -72,12 +72,12 @@ def container_labels(config: criapi.ContainerConfig, sandbox: str, log_path: str
     return labels | {SANDBOX_ID: sandbox, LOG_PATH: log_path}
 
 
-def _label_overrides(image_labels: dict[str, str]) -> dict[str, str]:
+def label_overrides(image_labels: dict[str, str]) -> dict[str, str]:
     """Return the labels that keep a pod's container from passing for the Compose service that built its image."""
     return {name: "" for name in _COMPOSE_LABELS if name in image_labels}
 
 
-def _rlimit(number: int, wanted: int) -> int:
+def rlimit(number: int, wanted: int) -> int:
     """Return a limit, lowered to our hard one: without CAP_SYS_RESOURCE no container would start."""
     hard = resource.getrlimit(number)[1]
     return wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
@@ -163,7 +163,7 @@ def container_host_config(
     ``recursive_by_default`` means that the engine's read-only mounts include submounts by default.
     """
     security = config.security
-    open_files = _rlimit(resource.RLIMIT_NOFILE, _OPEN_FILES)
+    open_files = rlimit(resource.RLIMIT_NOFILE, OPEN_FILES)
     host_config: dict[str, Any] = {
         "NetworkMode": f"container:{sandbox}",
         "IpcMode": "host" if sandbox_config.ipc is NamespaceMode.NODE else f"container:{sandbox}",

@@ -186,11 +186,11 @@ class DockerRuntime:
         """Translate a CRI container configuration to Docker's, and create the container."""
         log = os.path.join(sandbox_config.log_directory, config.log_path) if config.log_path else ""
         oom_score_adj = await self._containers.allowed_oom_score(config.resources.oom_score_adj)
-        image = await self._images._config(config.image)
+        image = await self._images.image_config(config.image)
         labels = objects.container_labels(config, pod_sandbox_id, log) | self._containers.node_labels
         body: dict[str, Any] = {
             "Image": self._images.engine_name(config.image),
-            "Labels": objects._label_overrides(image.get("Labels") or {}) | labels,
+            "Labels": objects.label_overrides(image.get("Labels") or {}) | labels,
             "Env": [f"{name}={value}" for name, value in config.envs],
             "WorkingDir": config.working_dir,
             "User": objects.user(config.security, image.get("User") or ""),
@@ -267,7 +267,7 @@ class DockerRuntime:
         if container_id in self._start_errors and details["State"]["Status"] == "created":
             details["State"] |= {"ExitCode": 128, "Error": self._start_errors[container_id]}
         status = objects.container_status(details)
-        status.image_ref = image_id or await self._images._pullable_id(status.image_ref)
+        status.image_ref = image_id or await self._images.pullable_id(status.image_ref)
         self._image_ids[container_id] = status.image_ref
         if status.state is ContainerState.EXITED:
             await self._watcher.await_log(container_id)  # the termination message may come from the log

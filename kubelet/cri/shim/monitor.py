@@ -120,7 +120,7 @@ class Monitor:
         self._watch(self.listener.fileno(), select.POLLIN, lambda _event: self._accept())
 
     def _accept(self) -> None:
-        fd, _address = self.listener._accept()
+        fd, _address = self.listener._accept()  # noqa: SLF001
         posix.set_inheritable(fd, False)
         client = _socket.socket(_socket.AF_UNIX, _socket.SOCK_SEQPACKET, 0, fd)
         self._add_client(client)

@@ -356,16 +356,16 @@ class Pool:
         timeouts = exchange.proxying.timeouts
         connection = BackendProtocol(self, endpoint, tls)
         # Before anything is read: a backend such as ``echo ... | nc -l`` answers without waiting for the request.
-        connection._on_connected = lambda: self.keep(connection) if exchange.ended else exchange.send_on(connection)
+        connection._on_connected = lambda: self.keep(connection) if exchange.ended else exchange.send_on(connection)  # noqa: SLF001
         try:
             async with asyncio.timeout(timeouts.connect if timeouts else CONNECT_SECONDS):
                 await asyncio.get_running_loop().create_connection(
                     lambda: connection, *endpoint, ssl=_unverified_tls_context() if tls else None
                 )
         except OSError as error:
-            if connection._transport is not None:
+            if connection._transport is not None:  # noqa: SLF001
                 return  # the exchange has the connection, and learns of its loss
-            connection._on_connected = None
+            connection._on_connected = None  # noqa: SLF001
             self.failing[endpoint] = self.clock() + _FAILING_SECONDS
             exchange.unreachable(timed_out=isinstance(error, TimeoutError))
 

@@ -379,8 +379,8 @@ class _Changes:
 
     def _compare(self, version: str) -> tuple[FieldSet, FieldSet] | None:
         manager = self._manager
-        old = manager._convert_between(self._old, manager.api_version, version)
-        new = manager._convert_between(self._new, manager.api_version, version)
+        old = manager._convert_between(self._old, manager.api_version, version)  # noqa: SLF001
+        new = manager._convert_between(self._new, manager.api_version, version)  # noqa: SLF001
         if old is None or new is None:
             return None
         old_object, shape = old

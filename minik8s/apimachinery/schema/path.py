@@ -34,9 +34,9 @@ class Path:
     def _steps(self) -> Iterator[str]:
         """Yield the formatted path elements from last to first."""
         current: Path | None = self
-        while current is not None and current._parent is not None:
-            yield f"[{current._step}]" if isinstance(current._step, int | _Key) else f".{current._step}"
-            current = current._parent
+        while current is not None and current._parent is not None:  # noqa: SLF001
+            yield f"[{current._step}]" if isinstance(current._step, int | _Key) else f".{current._step}"  # noqa: SLF001
+            current = current._parent  # noqa: SLF001
 
     def __str__(self) -> str:
         return "".join(reversed(list(self._steps()))).removeprefix(".")

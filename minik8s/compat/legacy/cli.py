@@ -21,7 +21,7 @@ from minik8s.cli.local import hollow, lifecycle
 from minik8s.cli.root import run
 from minik8s.cli.table.cluster import CLUSTER
 from minik8s.cli.util import arguments
-from minik8s.cli.util.clientconfig import _identity_flags
+from minik8s.cli.util.clientconfig import identity_flags
 from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.componentbase.formats.reader import Document
 from minik8s.kubeclient.rest import ApiError, ResourceClient
@@ -101,7 +101,7 @@ async def exists(resource: ResourceClient, name: str, namespace: str | None) -> 
 
 def identity(options: ConnectionOptions) -> dict[str, str]:
     """Return the impersonation and basic authentication headers that the flags specify, ignoring the kubeconfig."""
-    return Config("", **_identity_flags(options)).identity_headers()
+    return Config("", **identity_flags(options)).identity_headers()
 
 
 @dataclass

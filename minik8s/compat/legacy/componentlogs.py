@@ -11,7 +11,7 @@ from minik8s.cluster.providers._supervisor import logfile
 
 async def find(session: Any, options: Any) -> Path | None:
     try:
-        selected = await componentlogs._select(session, options)
+        selected = await componentlogs.select(session, options)
     except ClusterError as error:
         raise CliError(str(error)) from None
     log = selected[0].home.log(selected[1]) if selected else None
@@ -19,4 +19,4 @@ async def find(session: Any, options: Any) -> Path | None:
 
 
 def show(log: Path, *, tail: int, follow: bool) -> None:
-    componentlogs._write(logfile.read(log, tail=tail, follow=follow))
+    componentlogs.write(logfile.read(log, tail=tail, follow=follow))

@@ -114,7 +114,7 @@ class ServerContext(AlertingContext):
             self.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION | _NO_COMPRESSED_CERTIFICATES
             # Not through SSLContext's property, which makes four enums for each call.
             base: Any = ssl.SSLContext.__base__
-            base._msg_callback.__set__(self, _on_message)
+            base._msg_callback.__set__(self, _on_message)  # noqa: SLF001
 
 
 def verified(connection: ssl.SSLObject | None, ca_file: str | None = None) -> Chain | None:
@@ -127,7 +127,7 @@ def verified(connection: ssl.SSLObject | None, ca_file: str | None = None) -> Ch
         return None
     if connection.server is None:
         raise CertificateError("this Python's ssl did not report the handshake's messages; use CPython 3.11 to 3.15")
-    authorities = connection.server._authorities
+    authorities = connection.server._authorities  # noqa: SLF001
     roots = next(iter(authorities.values())) if ca_file is None else authorities[ca_file]
     return verify_client(connection.presented, roots, [*connection.openssl_path], peercerts.now())
 
@@ -141,16 +141,16 @@ def _on_message(connection: Any, direction: str, version: int, protocol: int, me
         return
     server = connection.context
     connection.server = server
-    context = server._judging
+    context = server._judging  # noqa: SLF001
     try:
         sent = _certificates(data, version) if message == _CERTIFICATE else []
         presented = peercerts.parse_presented(sent) if sent else []
-        if presented and not _needs_openssl(presented, [*server._authorities.values()]):
+        if presented and not _needs_openssl(presented, [*server._authorities.values()]):  # noqa: SLF001
             # OpenSSL judges the intermediates even of a trusted certificate, but stops at a trusted intermediate.
             context = _admitting([*_plain_issuers(presented[0], Pool(presented[1:])), presented[0]][0].raw)
     except (CertificateError, OSError) as error:
         log.warning("cannot admit a client certificate: %s", error)
-    connection.is_judged_by_openssl = context is server._judging
+    connection.is_judged_by_openssl = context is server._judging  # noqa: SLF001
     connection.context = context
 
 

@@ -37,5 +37,5 @@ class AlertingContext(ssl.SSLContext):
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *args: Any, **kwargs: Any) -> ssl.SSLObject:
         connection = super().wrap_bio(incoming, outgoing, *args, **kwargs)
         assert isinstance(connection, AlertingConnection)
-        connection._output = outgoing
+        connection._output = outgoing  # noqa: SLF001
         return connection

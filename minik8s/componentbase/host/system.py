@@ -71,7 +71,7 @@ def start_time(pid: int) -> int:
         process: Any = _process(pid)
         if process.status() != "zombie":
             # The public create_time() shifts when the clock is set, and the process would then look like another.
-            return round(process._proc.create_time(monotonic=True) * TICKS)
+            return round(process._proc.create_time(monotonic=True) * TICKS)  # noqa: SLF001
     return 0
 
 

@@ -134,10 +134,10 @@ class Span:
         ``on_error`` is called inside the new span if the work raises an exception.
         """
         child = self.child(name, summary, source, "consumer")
-        child._on_error = on_error
+        child._on_error = on_error  # noqa: SLF001
         for other in others:
-            other._keep()
-            child._links.append({"traceId": other.trace_id, "spanId": other.span_id})
+            other._keep()  # noqa: SLF001
+            child._links.append({"traceId": other.trace_id, "spanId": other.span_id})  # noqa: SLF001
         return child
 
     @contextlib.contextmanager

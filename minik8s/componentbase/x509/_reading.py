@@ -142,7 +142,7 @@ def _signer_key_type(parsed: x509.Certificate) -> str | None:
         return None
     if type(scheme) is padding.PSS:
         # Go demands one digest for the message and the mask, and a salt of that size. Neither has a public accessor.
-        is_uniform = scheme.mgf._algorithm.name == digest.name and scheme._salt_length == digest.digest_size
+        is_uniform = scheme.mgf._algorithm.name == digest.name and scheme._salt_length == digest.digest_size  # noqa: SLF001
         return "RSA" if is_uniform else None
     if isinstance(scheme, ec.ECDSA):
         return "ECDSA"

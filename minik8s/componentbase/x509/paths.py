@@ -63,7 +63,7 @@ def chain_of(connection: Any, *, verified: bool) -> list[bytes]:
     """Return the DER of the path that OpenSSL built on an ``SSLObject``, or else of what the peer sent."""
     if sys.version_info >= (3, 13):
         return connection.get_verified_chain() if verified else connection.get_unverified_chain()
-    inner = connection._sslobj
+    inner = connection._sslobj  # noqa: SLF001
     chain = inner.get_verified_chain() if verified else inner.get_unverified_chain()
     return [entry.public_bytes(_DER) for entry in chain or ()]
 

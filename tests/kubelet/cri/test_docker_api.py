@@ -250,9 +250,9 @@ async def test_an_image_sets_the_user_but_no_health_check_and_no_compose_service
 
 async def test_image_id_names_the_repository_of_a_pulled_image(docker):
     fake, _, images = docker
-    assert await images._pullable_id("sha256:1") == "docker://sha256:1"
+    assert await images.pullable_id("sha256:1") == "docker://sha256:1"
     fake.image = {"RepoDigests": ["app@sha256:2"]}
-    assert await images._pullable_id("sha256:1") == "docker-pullable://app@sha256:2"
+    assert await images.pullable_id("sha256:1") == "docker-pullable://app@sha256:2"
 
 
 async def test_a_kubelet_in_a_container_runs_its_own_image_as_the_host_image(docker):

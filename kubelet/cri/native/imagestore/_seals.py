@@ -29,7 +29,7 @@ class Seals:
     def copy(self, name: str, other: "Seals", other_name: str) -> Path:
         """Take a seal from ``other``, and return the new file, which is not flushed."""
         self._folder.mkdir(exist_ok=True)
-        statefile.write(self._folder / name, (other._folder / other_name).read_bytes(), durable=False)
+        statefile.write(self._folder / name, (other._folder / other_name).read_bytes(), durable=False)  # noqa: SLF001
         return self._folder / name
 
     def remove(self, name: str) -> None:

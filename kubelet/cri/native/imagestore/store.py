@@ -240,7 +240,7 @@ class ImageStore:
         if replaced and replaced - self._read_in_use():
             try:
                 # The thread gets a store of its own, since the cached index is not thread-safe.
-                await asyncio.to_thread(ImageStore(str(self._root))._sweep_index)
+                await asyncio.to_thread(ImageStore(str(self._root))._sweep_index)  # noqa: SLF001
             except OSError as error:
                 logger.warning("cannot free a replaced image: %s", error)
 

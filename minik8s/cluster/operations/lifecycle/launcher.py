@@ -39,10 +39,10 @@ class ClusterConfigFile:
     ) -> None:
         self._folder = Path(file).absolute().parent
         self._config = config
-        self._notes = notes
+        self.notes = notes
         if version:
             upstream = dict.fromkeys(CONTROL_PLANE, version) | upstream
-        flags.check(self._config, self._notes, upstream)
+        flags.check(self._config, self.notes, upstream)
         files = [("images", image) for image in self._config.images if images.can_only_be_a_file(image)]
         files += [("manifests", manifest) for manifest in self._config.manifests if "://" not in manifest]
         missing = [f"{file}: {field}: {name}: there is no such file" for field, name in files if self._is_missing(name)]
@@ -64,7 +64,7 @@ class ClusterConfigFile:
 
         The command-line ``options`` take precedence. Those that are unset are filled in from the file, in place.
         """
-        for note in self._notes:
+        for note in self.notes:
             progress.note(note)
         self._fill_settings(options)
         home = Home(options.name, options.parent)
