@@ -257,7 +257,7 @@ def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]
     and ``kill``.
     """
     environment = _environment(request.config)
-    environment.is_for_all_tests |= not _takes_cluster(request._pyfuncitem)  # by a name that was computed  # noqa: SLF001
+    environment.is_for_all_tests |= not _takes_cluster(request._pyfuncitem)  # by a computed name  # noqa: SLF001
     environment.activate()  # also if the start fails
     running = _clusters(getattr(request, "param", {}))
     with providing(request.config, running):

@@ -356,7 +356,14 @@ class Pool:
         timeouts = exchange.proxying.timeouts
         connection = BackendProtocol(self, endpoint, tls)
         # Before anything is read: a backend such as ``echo ... | nc -l`` answers without waiting for the request.
-        connection._on_connected = lambda: self.keep(connection) if exchange.ended else exchange.send_on(connection)  # noqa: SLF001
+
+        def use() -> None:
+            if exchange.ended:
+                self.keep(connection)
+            else:
+                exchange.send_on(connection)
+
+        connection._on_connected = use  # noqa: SLF001
         try:
             async with asyncio.timeout(timeouts.connect if timeouts else CONNECT_SECONDS):
                 await asyncio.get_running_loop().create_connection(

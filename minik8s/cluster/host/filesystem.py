@@ -65,7 +65,7 @@ def inside(namespace: str, work: Callable[[], _T]) -> _T:
         enter(namespace)
         return work()
 
-    return _in_thread(enter_and_work)
+    return in_thread(enter_and_work)
 
 
 def is_mounted(namespace: str, directory: Path) -> bool:
@@ -94,10 +94,10 @@ def create(namespace: str, directory: Path, furnish: Callable[[], None]) -> None
         furnish()
         syscalls.unmount_lazily(_MACHINE)
         os.rmdir(_MACHINE)
-        _mount("", "/", flags=syscalls.MS_REC | syscalls.MS_SHARED)  # as systemd does; mountPropagation relies on it
+        mount("", "/", flags=syscalls.MS_REC | syscalls.MS_SHARED)  # as systemd does; mountPropagation relies on it
         return os.open("/proc/thread-self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
 
-    descriptor = _in_thread(build)
+    descriptor = in_thread(build)
     try:
         _pin(descriptor, namespace)
     finally:
@@ -110,12 +110,12 @@ def refurnish(namespace: str, sources: list[str], furnish: Callable[[], None]) -
     def attach_and_furnish() -> None:
         mount_tmpfs(_MACHINE)
         try:
-            _mount("", _MACHINE, flags=syscalls.MS_PRIVATE)
+            mount("", _MACHINE, flags=syscalls.MS_PRIVATE)
             for source, tree in trees.items():
                 target = _MACHINE + source
                 _make_mount_point(target, is_directory=os.path.isdir(tree))
                 syscalls.move_mount(tree, target, action="move_mount")
-                _mount("", target, flags=syscalls.MS_PRIVATE)
+                mount("", target, flags=syscalls.MS_PRIVATE)
             furnish()
         finally:
             syscalls.unmount_lazily(_MACHINE)
@@ -146,13 +146,13 @@ def bind(mount: Bind) -> None:
 def alias(source: str, target: str, *, shared: bool = False) -> None:
     """Show the node's directory ``source`` at ``target`` too. ``shared`` includes what is mounted below it later."""
     if shared:
-        _mount("", source, flags=syscalls.MS_SHARED)
+        mount("", source, flags=syscalls.MS_SHARED)
     _bind(source, target, readonly=False)
 
 
 def mount_tmpfs(target: str, mode: int = 0o755) -> None:
     os.makedirs(target, exist_ok=True)
-    _mount("tmpfs", target, "tmpfs", options=f"mode={mode:o}")
+    mount("tmpfs", target, "tmpfs", options=f"mode={mode:o}")
 
 
 def _needs_layer(name: str) -> bool:
@@ -195,8 +195,8 @@ def _pivot(root: Path) -> None:
     """Move this thread into a new mount namespace whose root is ``root``, with the machine's below it."""
     syscalls.unshare(syscalls.CLONE_NEWNS, action="create a mount namespace")
     os.umask(0o022)
-    _mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
-    _mount(str(root), str(root), flags=syscalls.MS_BIND)
+    mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
+    mount(str(root), str(root), flags=syscalls.MS_BIND)
     os.chdir(root)
     os.makedirs(f".{_MACHINE}", exist_ok=True)
     syscalls.pivot_root(".", f".{_MACHINE}")
@@ -209,7 +209,7 @@ def _mount_layer(name: str, layer: str) -> None:
     try:
         # Without an index, a layer is not tied to the inodes of the machine's files, which its updates replace.
         options = f"lowerdir={_MACHINE}/{name},upperdir=upper,workdir=work,index=off"
-        _mount("overlay", f"/{name}", "overlay", options=options if has_root() else f"{options},userxattr")
+        mount("overlay", f"/{name}", "overlay", options=options if has_root() else f"{options},userxattr")
     except OSError as error:
         if error.errno == errno.ENODEV:
             raise OSError(error.errno, "the kernel has no overlayfs (try: modprobe overlay)") from None
@@ -242,14 +242,14 @@ def _make_mount_point(target: str, *, is_directory: bool) -> None:
 def _bind(source: str, target: str, *, readonly: bool) -> None:
     _make_mount_point(target, is_directory=os.path.isdir(source))
     # A remount does not reach submounts, so a read-only mount leaves them out.
-    _mount(source, target, flags=syscalls.MS_BIND if readonly else syscalls.MS_BIND | syscalls.MS_REC)
+    mount(source, target, flags=syscalls.MS_BIND if readonly else syscalls.MS_BIND | syscalls.MS_REC)
     if readonly:
         _remount_readonly(target)
 
 
 def _remount_readonly(path: str) -> None:
     kept = os.statvfs(path).f_flag & (os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC)  # a user may not drop them
-    _mount("", path, flags=syscalls.MS_REMOUNT | syscalls.MS_BIND | syscalls.MS_RDONLY | kept)
+    mount("", path, flags=syscalls.MS_REMOUNT | syscalls.MS_BIND | syscalls.MS_RDONLY | kept)
 
 
 def _pin(descriptor: int, namespace: str) -> None:
@@ -258,15 +258,15 @@ def _pin(descriptor: int, namespace: str) -> None:
     pin = _PINS / namespace
     pin.touch(0)
     # The kernel refuses to mount a mount namespace where that would propagate.
-    _mount(str(pin), str(pin), flags=syscalls.MS_BIND)
-    _mount("", str(pin), flags=syscalls.MS_PRIVATE)
-    _mount(f"/proc/self/fd/{descriptor}", str(pin), flags=syscalls.MS_BIND)
+    mount(str(pin), str(pin), flags=syscalls.MS_BIND)
+    mount("", str(pin), flags=syscalls.MS_PRIVATE)
+    mount(f"/proc/self/fd/{descriptor}", str(pin), flags=syscalls.MS_BIND)
 
 
-def _in_thread(work: Callable[[], _T]) -> _T:
+def in_thread(work: Callable[[], _T]) -> _T:
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(work).result()
 
 
-def _mount(source: str, target: str, kind: str = "", *, flags: int = 0, options: str = "") -> None:
+def mount(source: str, target: str, kind: str = "", *, flags: int = 0, options: str = "") -> None:
     syscalls.mount(source, target, kind, flags=flags, options=options, action=f"mount {target}")

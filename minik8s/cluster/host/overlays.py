@@ -13,7 +13,7 @@ def obstacle(directory: Path) -> str:
     """Return why a cluster in ``directory`` cannot have such layers; empty if it can. Call in its user namespace."""
     with tempfile.TemporaryDirectory(prefix=".layers-", dir=directory) as scratch:
         try:
-            filesystem._in_thread(lambda: _try_layers(Path(scratch).absolute()))
+            filesystem.in_thread(lambda: _try_layers(Path(scratch).absolute()))
         except OSError as error:
             return f"overlayfs cannot put a writable layer in {directory} on /usr and /etc ({error.strerror})"
     return ""
@@ -21,7 +21,7 @@ def obstacle(directory: Path) -> str:
 
 def _try_layers(scratch: Path) -> None:
     syscalls.unshare(syscalls.CLONE_NEWNS)
-    filesystem._mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
+    filesystem.mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
     for name in ("usr", "etc"):
         for part in ("upper", "work", "merged"):
             (scratch / name / part).mkdir(parents=True)
@@ -29,5 +29,5 @@ def _try_layers(scratch: Path) -> None:
         os.setxattr("upper", "trusted.minik8s" if has_root() else "user.minik8s", b"y")
         # Without "volatile", unmounting would wait until the whole file system is synced.
         options = f"lowerdir=/{name},upperdir=upper,workdir=work,index=off,volatile"
-        filesystem._mount("overlay", "merged", "overlay", options=options if has_root() else f"{options},userxattr")
+        filesystem.mount("overlay", "merged", "overlay", options=options if has_root() else f"{options},userxattr")
         syscalls.unmount_lazily("merged")

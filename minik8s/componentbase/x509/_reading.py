@@ -142,7 +142,8 @@ def _signer_key_type(parsed: x509.Certificate) -> str | None:
         return None
     if type(scheme) is padding.PSS:
         # Go demands one digest for the message and the mask, and a salt of that size. Neither has a public accessor.
-        is_uniform = scheme.mgf._algorithm.name == digest.name and scheme._salt_length == digest.digest_size  # noqa: SLF001
+        has_same_digest = scheme.mgf._algorithm.name == digest.name  # noqa: SLF001
+        is_uniform = has_same_digest and scheme._salt_length == digest.digest_size  # noqa: SLF001
         return "RSA" if is_uniform else None
     if isinstance(scheme, ec.ECDSA):
         return "ECDSA"

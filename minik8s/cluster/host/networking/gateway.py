@@ -93,7 +93,7 @@ def hold(spec: Spec) -> None:
             network.remove_node(spec, GATEWAY)
             netns.create(path)
             with path.open("rb") as namespace:
-                netlink.add_veth(link, "eth0", namespace.fileno(), mtu=network._MTU, master=0)
+                netlink.add_veth(link, "eth0", namespace.fileno(), mtu=network.MTU, master=0)
         ipv6.disable(link)
     router = router_address(spec)
     network.run(["ip", "addr", "replace", router, "peer", address(spec), "dev", link])

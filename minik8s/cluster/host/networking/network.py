@@ -31,7 +31,7 @@ from minik8s.componentbase.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route
 
 NETNS = Path("/run/netns")
 _RESERVATIONS = Path(origin.SUBNET_RESERVATIONS)
-_MTU = 1500
+MTU = 1500
 #: The metric of a route that gives way to any other.
 _LAST_RESORT = 1 << 20
 
@@ -302,7 +302,7 @@ def ensure_nodes(spec: Spec, nodes: list[str], links: dict[str, dict[str, Any]] 
                 remove_node(spec, node)
                 netns.create(path)
                 with path.open("rb") as namespace:
-                    netlink.add_veth(spec.link(node), "eth0", namespace.fileno(), mtu=_MTU, master=bridge)
+                    netlink.add_veth(spec.link(node), "eth0", namespace.fileno(), mtu=MTU, master=bridge)
             netlink.set_up(index_of(netlink, spec.link(node)), master=bridge)
         _configure_node(spec, node)
 
