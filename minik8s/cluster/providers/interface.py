@@ -310,4 +310,4 @@ class Advice(Handle):
 
 
 class Provider(Lifecycle, Components, Nodes, Faults, Logs, Images, Data, Advice):
-    """Runs one cluster. A function that needs only one of these interfaces asks for that one."""
+    """Runs one cluster: the sum of the interfaces above."""
