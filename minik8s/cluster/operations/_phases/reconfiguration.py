@@ -47,7 +47,7 @@ class Change:
         #: The flags whose files have changed.
         self.edited = record_versions(spec)
         old = cast("dict[str, Any]", self._stored.settings)
-        names = (old.keys() | spec.settings.keys()) - {"removed", *_RECORDS}
+        names = {*old, *spec.settings} - {"removed", *_RECORDS}
         changed = {name: old.get(name) for name in names if old.get(name) != spec.settings.get(name)}
         self._previous: dict[str, Any] = changed | journal.facts.pop(_PREVIOUS, {})
 
