@@ -1,17 +1,16 @@
-"""The README's ``./mk8s`` commands run in their order on one cluster, and print what it shows.
+"""The README's ``./mk8s`` commands run in their order on one cluster of a plain user, and print what it shows.
 
 Its Compose commands run in ``e2e/compose``, its pytest example in ``macos/test_commands.py``, an installation
 with pip in ``test_packaging.py``, and ``./mk8s test`` in ``testrunner/test_command.py``.
 """
 
-import contextlib
 import re
 
 import pytest
 
 from minik8s.checkout import ROOT
 from tests.docs.output import examples
-from tests.e2e.terminal import SourceCopy
+from tests.docs.reader import HELLO_ANSWERS, plain_users_clone
 from tests.waiting import stretched
 
 README = (ROOT / "README.md").read_text()
@@ -33,12 +32,13 @@ RUNS_UNTIL_INTERRUPTED = ("dev", "dashboard")
 @pytest.mark.long
 @pytest.mark.cluster
 @pytest.mark.root
-def test_commands_succeed_and_print_what_is_shown(tmp_path):
-    with contextlib.closing(SourceCopy(tmp_path)) as source:
-        (source.root / "examples").symlink_to(ROOT / "examples")
+def test_commands_succeed_and_print_what_is_shown():
+    with plain_users_clone() as source:
         source.environment["BROWSER"] = "true"
         output = source.run(FIRST)
         assert not examples(README)[0].missing(output), output
+        assert HELLO_ANSWERS in output
+        assert HELLO_ANSWERS in README
         for command in OTHERS:
             name = command.split()[1]
             if name in RUNS_UNTIL_INTERRUPTED:
