@@ -80,7 +80,7 @@ SECTIONS = (
     ),
     Section(
         "Disruptions",
-        "These functions do what [the commands](../user/disruptions.md) of the same names do. `heal` is `partition "
+        "These functions do what [the commands](../user/tutorials/breaking-a-cluster.md) of the same names do. `heal` is `partition "
         "--heal`.",
         "test_disruption.py",
         {
