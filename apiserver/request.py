@@ -172,6 +172,7 @@ class AuditRecorder(Protocol):
 
     id: str
     status: int
+    impersonation_constraint: str
 
     def capture_body(self, receive: Receive) -> Receive: ...
     def record_decision(self, allowed: bool, reason: str) -> None: ...
