@@ -47,7 +47,7 @@ def command_section(name):
     """Return a command's help with its usage first, and without what the page says once for all commands."""
     text = printed(run, name, ["--help"])
     description, _, ending = text.rpartition("Usage:\n")
-    usage = ending.partition("\n\n")[0].strip().removesuffix(" [options]")
+    usage = ending.partition("\n\n")[0].strip()
     description, takes_name = CLUSTER_NAME_FLAG.subn("", description)
     if takes_name:
         usage = usage.replace(f"mk8s {name}", f"mk8s {name} [--name=CLUSTER]")
