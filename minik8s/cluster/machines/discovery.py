@@ -2,12 +2,18 @@
 
 The first request is unauthenticated, so its response is untrusted. A CA from it is accepted only if it matches a
 pinned hash and the token has signed it. That CA then verifies all later connections.
+
+If the server refuses anonymous requests, the pinned CA is taken from its TLS handshake, and the request is repeated
+with the token. The token is sent only to a server that this CA vouches for.
 """
 
 import base64
 import hashlib
 import hmac
+import socket
+import ssl
 from collections.abc import Iterable, Mapping
+from urllib.parse import urlsplit
 
 import orjson
 from cryptography import x509
@@ -42,18 +48,49 @@ def find(server: str, token: str, pins: Iterable[str]) -> bytes:
     """Fetch and verify the cluster's CA, and return it as PEM. Raises ClusterError if ``server`` is not the expected
     cluster.
     """
-    return authority(_fetch_cluster_info(server), token, pins)
+    pinned = {text.lower() for text in pins}
+    info = _fetch_cluster_info(server)
+    if info is None and (context := _pinned_context(server, pinned)):
+        info = _fetch_cluster_info(server, context, token)
+    if info is None:
+        raise ClusterError(
+            f"{server} does not accept joining machines with this token and CA hash: run mk8s token create there. "
+            f"Upstream's API server must also allow anonymous requests for {_PATH}"
+        )
+    return authority(info, token, pinned)
 
 
-def _fetch_cluster_info(server: str) -> Mapping[str, str]:
+def _pinned_context(server: str, pinned: set[str]) -> ssl.SSLContext | None:
+    """Return a context that trusts only the pinned CAs among the server's certificates, or None if it sends none."""
+    from minik8s.componentbase.auth import servercerts
+    from minik8s.componentbase.x509 import paths
+
+    url = urlsplit(server)
+    try:
+        with (
+            socket.create_connection((url.hostname, url.port or 443), _TIMEOUT) as plain,
+            servercerts.unverified().wrap_socket(plain, server_hostname=url.hostname) as connection,
+        ):
+            sent = paths.chain_of(connection, verified=False)
+        trusted = [der for der in sent if pin(x509.load_der_x509_certificate(der)) in pinned]
+        return ssl.create_default_context(cadata=b"".join(trusted)) if trusted else None
+    except (OSError, ValueError) as error:
+        raise ClusterError(f"no cluster answers at {server}: {error}") from None
+
+
+def _fetch_cluster_info(server: str, tls: ssl.SSLContext | None = None, token: str = "") -> Mapping[str, str] | None:
+    """Return the data of ``cluster-info``, or None if it is refused. Without ``tls``, the request is anonymous."""
     import httpx
 
+    headers = {"accept-encoding": "identity"}  # a compressed response could exceed the size limit
+    if tls:
+        headers["authorization"] = f"Bearer {token}"
     body = b""
     try:
-        # No CA is known yet, and a compressed response could exceed the size limit.
+        url = httpx.URL(server).join(_PATH)
         with (
-            httpx.Client(verify=False, trust_env=False, timeout=_TIMEOUT) as client,
-            client.stream("GET", httpx.URL(server).join(_PATH), headers={"accept-encoding": "identity"}) as response,
+            httpx.Client(verify=tls or False, trust_env=False, timeout=_TIMEOUT) as client,
+            client.stream("GET", url.copy_with(scheme="https") if tls else url, headers=headers) as response,
         ):
             for chunk in response.iter_raw():
                 body += chunk
@@ -65,9 +102,7 @@ def _fetch_cluster_info(server: str) -> Mapping[str, str]:
         data = orjson.loads(body)["data"] if response.status_code == 200 else None
     except (ValueError, KeyError, TypeError):
         data = None
-    if not isinstance(data, dict):
-        raise ClusterError(f"{server} does not accept joining machines: run mk8s token create there")
-    return data
+    return data if isinstance(data, dict) else None
 
 
 def authority(info: Mapping[str, str], token: str, pins: Iterable[str]) -> bytes:

@@ -47,6 +47,7 @@ _CLUSTER_ROLE_BINDINGS = {
 #: Role -> (namespace, the one object that it may read, subject)
 _READER_ROLES = {
     "kubeadm:bootstrap-signer-clusterinfo": (tokens.INFO_NAMESPACE, tokens.INFO, ("User", "system:anonymous")),
+    "minik8s:cluster-info": (tokens.INFO_NAMESPACE, tokens.INFO, ("Group", GROUP)),
     "minik8s:network": ("kube-system", NETWORK, ("Group", "system:nodes")),
     "minik8s:settings": ("kube-system", SETTINGS, ("Group", "system:nodes")),
     "minik8s:control-planes": ("kube-system", controlplanes.NAME, ("Group", "system:nodes")),

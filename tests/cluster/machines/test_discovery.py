@@ -1,6 +1,9 @@
 """Verification of ``cluster-info`` by a joining host."""
 
 import base64
+import ssl
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import orjson
@@ -11,6 +14,7 @@ from minik8s.apimachinery.bootstraptokens import signature
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.machines.discovery import authority, find, pin
+from tests.apiserver import harness
 
 TOKEN = "abcdef.0123456789abcdef"
 
@@ -50,6 +54,41 @@ def test_cluster_info_not_signed_by_the_token_is_rejected(tmp_path: Path) -> Non
 def test_malformed_cluster_info_is_rejected(said: str) -> None:
     with pytest.raises(ClusterError, match="not that of a minik8s cluster"):
         authority({"kubeconfig": said}, TOKEN, [])
+
+
+@pytest.mark.parametrize(
+    ("signer", "sent_ca", "error"),
+    [("ours", "ours", ""), ("other", "other", "does not accept"), ("other", "ours", "certificate verify failed")],
+)
+def test_without_anonymous_access_the_token_goes_only_to_a_server_of_the_pinned_ca(tmp_path, signer, sent_ca, error):
+    pkis = {name: harness.Pki(tmp_path / name) for name in ("ours", "other")}
+    ca = pkis["ours"].ca.read_bytes()
+    certificate, key = pkis[signer].issue("server", "server", server=True)
+    certificate.write_bytes(certificate.read_bytes() + pkis[sent_ca].ca.read_bytes())
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate, key)
+    credentials = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            credentials.append(self.headers["authorization"])
+            self.send_response(200 if credentials[-1] else 401)
+            self.end_headers()
+            self.wfile.write(orjson.dumps({"data": info(ca)}))
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+        arguments = (f"https://127.0.0.1:{server.server_port}", TOKEN, [pin(x509.load_pem_x509_certificate(ca))])
+        try:
+            if error:
+                with pytest.raises(ClusterError, match=error):
+                    find(*arguments)
+            else:
+                assert find(*arguments) == ca
+        finally:
+            server.shutdown()
+    assert credentials == ([None] if error else [None, f"Bearer {TOKEN}"])
 
 
 def test_unreachable_server_is_reported() -> None:
