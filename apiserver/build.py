@@ -9,7 +9,7 @@ from minik8s.apiserver.admission.plugins import plugins
 from minik8s.apiserver.aggregation.aggregator import Aggregator
 from minik8s.apiserver.allocators import ServiceAllocator
 from minik8s.apiserver.authentication.authenticator import Authenticator
-from minik8s.apiserver.authentication.optional import optional_authenticators
+from minik8s.apiserver.authentication.optional import anonymous_access, optional_authenticators
 from minik8s.apiserver.authentication.requestheader import FrontProxy
 from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer
@@ -51,6 +51,7 @@ def build_context(options: Options) -> Context:
         extend=options.service_account_extend_token_expiration,
         most_seconds=options.service_account_max_token_expiration,
     )
+    token_authenticators = optional_authenticators(options, cacher)
     limits = (options.max_requests_inflight, options.max_mutating_requests_inflight)
     context = Context(
         options=options,
@@ -61,8 +62,8 @@ def build_context(options: Options) -> Context:
             options.token_auth_file,
             tokens,
             _front_proxy(options),
-            optional_authenticators(options, cacher),
-            anonymous=options.anonymous_auth,
+            token_authenticators,
+            anonymous=anonymous_access(options, token_authenticators),
         ),
         authorizer=Authorizer(options.authorization_modes, cacher, _authorization_webhook(options)),
         flows=FlowControl(cacher, sum(limits) if all(limits) else 0, options.request_timeout),

@@ -32,12 +32,13 @@ class Authenticator:
         front_proxy: FrontProxy | None = None,
         others: Sequence[TokenAuthenticator] = (),
         *,
-        anonymous: bool = True,
+        anonymous: bool | frozenset[str] = True,
     ) -> None:
         """Set up authentication from a static token file, if there is one, and from service account tokens.
 
         ``front_proxy`` reads the user from the headers that a trusted proxy sets. ``others`` are further token
-        authenticators, such as OIDC. Without ``anonymous``, a request that has no credentials gets 401.
+        authenticators, such as OIDC. A request without credentials gets 401, unless ``anonymous`` is true or is a set
+        that holds its path.
         """
         self._front_proxy = front_proxy
         self._tokens = tokenfile.read(token_file) if token_file else {}
@@ -74,7 +75,8 @@ class Authenticator:
                 log.info("unable to authenticate the request: %s", rejection)
                 request.scope["connection"].shutdown()  # only a new connection can bring a renewed certificate
                 raise errors.unauthorized()
-            if not self._anonymous:
+            is_unlisted = isinstance(self._anonymous, frozenset) and request.info.path not in self._anonymous
+            if not self._anonymous or is_unlisted:
                 raise errors.unauthorized()
             return NOBODY
         try:

@@ -1,145 +1,100 @@
-"""Authenticates ID tokens of an OpenID Connect provider, such as Dex or Keycloak (the ``--oidc-*`` flags).
+"""Authenticates the ID tokens of OpenID Connect providers, such as Dex or Keycloak.
 
-The provider's keys are found through its discovery document, and refetched when a token names an unknown key. PyJWT
-verifies signature, validity period, issuer and audience.
+``_config`` reads the issuers from ``--authentication-config`` or the ``--oidc-*`` flags. A token goes to the issuer
+that it names: ``_verifier`` checks its signature, and ``_claims`` makes a user of it.
 """
 
 import asyncio
 import base64
 import binascii
-from collections.abc import Sequence
-from typing import Any
+import logging
+from collections.abc import Collection, Sequence
 
-import httpx
-import jwt
 import orjson
 
-from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.authentication import _claims, _config
+from minik8s.apiserver.authentication._verifier import REFETCH_SECONDS, Verifier
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
-from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
+from minik8s.apiserver.authentication.user import Identity
 from minik8s.apiserver.options.identity import IdentityOptions
-from minik8s.apiserver.webhooks.generic import WebhookError, fetch
-from minik8s.componentbase.auth import servercerts, truststore
-from minik8s.componentbase.world import current_world
-from minik8s.componentbase.x509.verify import Pool
+from minik8s.apiserver.timeslice import sliced
+from minik8s.apiserver.webhooks.generic import WebhookError
+from minik8s.componentbase.formats import reader
 
+log = logging.getLogger(__name__)
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")
-#: The minimum time between fetches of the provider's keys.
-_REFETCH_SECONDS = 10.0
-_TIMEOUT_SECONDS = 30.0
+_RELOAD_POLL_SECONDS = 2.0
 
 
 class OpenIdTokens:
-    """The OIDC token authenticator. Raises ValueError for invalid options."""
+    """The OIDC token authenticator. Raises ValueError for invalid options. ``anonymous`` is that field of the file."""
 
-    def __init__(self, options: IdentityOptions) -> None:
-        _validate_options(options)
-        try:
-            roots = Pool.from_file(options.oidc_ca_file) if options.oidc_ca_file else truststore.roots()
-        except OSError as error:
-            raise ValueError(f"--oidc-ca-file: {error}") from None
-        self._options = options
-        self._issuer = options.oidc_issuer_url
-        self._client = httpx.AsyncClient(verify=servercerts.verifying(roots), timeout=_TIMEOUT_SECONDS, trust_env=False)
-        self._keys: dict[str, Any] = {}
-        self._fetched_at = -_REFETCH_SECONDS
-        self._fetch_lock = asyncio.Lock()
+    def __init__(self, options: IdentityOptions, service_account_issuers: Collection[str] = ()) -> None:
+        self._file = options.authentication_config
+        self._service_account_issuers = service_account_issuers
+        self.anonymous = None
+        if self._file:
+            try:
+                self._content = reader.read_bytes(self._file)
+                configuration = _config.parse(self._content, self._file, service_account_issuers)
+            except ValueError as error:
+                raise ValueError(f"--authentication-config: {error}") from None
+            self.anonymous = configuration.anonymous
+            entries = configuration.jwt
+        else:
+            entries = [_config.from_flags(options)]
+        algorithms = ALGORITHMS if self._file else options.oidc_signing_algs
+        if unknown := [name for name in algorithms if name not in ALGORITHMS]:
+            raise ValueError(f"--oidc-signing-algs: {unknown[0]!r} is not one of {', '.join(ALGORITHMS)}")
+        self._issuers = {entry.issuer.url: (entry, Verifier(entry.issuer, algorithms)) for entry in entries}
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None:
-        if _issuer_of(token) != self._issuer:
+        issuer = _issuer_of(token)
+        if issuer not in self._issuers:
             return None
-        claims = await self._verify(token)
-        options = self._options
-        name = _username(claims, options.oidc_username_claim)
-        groups = _groups(claims, options.oidc_groups_claim) if options.oidc_groups_claim else []
-        for pair in options.oidc_required_claims:
-            claim, _, required_value = pair.partition("=")
-            if claim not in claims:
-                raise InvalidToken(f"oidc: required claim {claim} not present in ID token")
-            if claims[claim] != required_value:
-                text = f"Got = {claims[claim]}, want = {required_value}"
-                raise InvalidToken(f"oidc: required claim {claim} value does not match. {text}")
-        extra = {}
-        if isinstance(claims.get("jti"), str):
-            extra["authentication.kubernetes.io/credential-id"] = [f"JTI={claims['jti']}"]
-        all_groups = [*(options.oidc_groups_prefix + group for group in groups), AUTHENTICATED_GROUP]
-        return User(self._username_prefix() + name, all_groups, "", extra), ()
-
-    def _username_prefix(self) -> str:
-        """Return the prefix for user names, which keeps users of different providers apart."""
-        configured = self._options.oidc_username_prefix
-        claim = self._options.oidc_username_claim
-        if configured == "-" or (not configured and claim == "email"):
-            return ""
-        return configured or f"{self._issuer}#"
-
-    async def _verify(self, token: str) -> Object:
-        """Verify a token and return its claims. Raises InvalidToken."""
+        entry, verifier = self._issuers[issuer]
+        claims = await verifier.verify(token)
         try:
-            key_id = jwt.get_unverified_header(token).get("kid", "")
-            if key_id not in self._keys:
-                await self._fetch_keys(key_id)
-            for key in self._candidate_keys(key_id):
-                try:
-                    claims: Object = jwt.decode(
-                        token,
-                        key,
-                        algorithms=list(self._options.oidc_signing_algs),
-                        audience=self._options.oidc_client_id,
-                        issuer=self._issuer,
-                        options={"require": ["exp"], "verify_iat": False, "verify_sub": False},
-                    )
-                    return claims
-                except jwt.InvalidSignatureError:
-                    continue
-        except WebhookError as error:
-            raise InvalidToken(f"oidc: authenticator not initialized: {error}") from None
-        except jwt.PyJWTError as error:
-            raise InvalidToken(f"oidc: verify token: {error}") from None
-        raise InvalidToken("oidc: verify token: failed to verify signature: failed to verify id token signature")
+            return await sliced(_claims.user_of, claims, entry), ()
+        except ValueError as error:
+            raise InvalidToken(f"oidc: {error}") from None
 
-    def _candidate_keys(self, key_id: str) -> list[Any]:
-        """Return the key with this id, if it is known. A token that names no key may be signed with any."""
-        if key_id in self._keys:
-            return [self._keys[key_id]]
-        return [] if key_id else list(self._keys.values())
+    def start_reloading(self) -> None:
+        self._reload_task = asyncio.create_task(self._poll(), name="authentication configuration")
 
-    async def _fetch_keys(self, key_id: str) -> None:
-        """Refetch the provider's keys, unless the key ``key_id`` is known or they were fetched recently."""
-        async with self._fetch_lock:
-            if key_id in self._keys or current_world().monotonic() < self._fetched_at + _REFETCH_SECONDS:
-                return
-            self._fetched_at = current_world().monotonic()
-            url = f"{self._issuer.rstrip('/')}/.well-known/openid-configuration"
-            document = _parse_object(await fetch(self._client, "GET", url), url)
-            if document.get("issuer") != self._issuer:
-                actual = quote(str(document.get("issuer")))
-                raise WebhookError(
-                    "oidc: issuer did not match the issuer returned by provider, "
-                    f"expected {quote(self._issuer)} got {actual}"
-                )
-            jwks_uri = str(document.get("jwks_uri", ""))
-            keys = _parse_object(await fetch(self._client, "GET", jwks_uri), jwks_uri).get("keys")
-            keys_by_id = {}
-            for index, key in enumerate(keys if isinstance(keys, list) else ()):
-                try:
-                    keys_by_id[str(key.get("kid") or index)] = jwt.PyJWK(key)
-                except (jwt.PyJWTError, AttributeError):
-                    continue  # an unsupported key type
-            self._keys = keys_by_id
+    async def _poll(self) -> None:
+        last_error = ""
+        while True:
+            await asyncio.sleep(REFETCH_SECONDS if last_error else _RELOAD_POLL_SECONDS)
+            try:
+                await self.reload()
+                last_error = ""
+            except (OSError, ValueError, WebhookError) as error:
+                if str(error) != last_error:
+                    log.error("failed to reload the authentication config, so the previous one stays: %s", error)
+                last_error = str(error)
 
+    async def reload(self) -> None:
+        """Apply the file if it has changed: all of it, or nothing.
 
-def _validate_options(options: IdentityOptions) -> None:
-    if not options.oidc_issuer_url.startswith("https://"):
-        raise ValueError("--oidc-issuer-url: URL scheme must be https")
-    if not options.oidc_client_id:
-        raise ValueError("--oidc-client-id: required with --oidc-issuer-url")
-    unknown = [name for name in options.oidc_signing_algs if name not in ALGORITHMS]
-    if unknown:
-        raise ValueError(f"--oidc-signing-algs: {unknown[0]!r} is not one of {', '.join(ALGORITHMS)}")
-    if not all("=" in pair for pair in options.oidc_required_claims):
-        raise ValueError("--oidc-required-claim: must have the form key=value")
+        Raises OSError or ValueError if it is unusable, and WebhookError if a new or changed issuer does not answer.
+        """
+        content = reader.read_bytes(self._file)
+        if content == self._content:
+            return
+        configuration = _config.parse(content, self._file, self._service_account_issuers)
+        if configuration.anonymous != self.anonymous:
+            raise ValueError(f"{self._file}: anonymous: changed from initial configuration file; that needs a restart")
+        issuers = {}
+        for entry in configuration.jwt:
+            _, verifier = self._issuers.get(entry.issuer.url, (None, None))
+            if verifier is None or verifier.issuer != entry.issuer:
+                verifier = Verifier(entry.issuer, ALGORITHMS)
+                await verifier.fetch_keys()
+            issuers[entry.issuer.url] = (entry, verifier)
+        self._issuers = issuers
+        self._content = content
+        log.info("reloaded the authentication config from %s", self._file)
 
 
 def _issuer_of(token: str) -> str:
@@ -151,32 +106,5 @@ def _issuer_of(token: str) -> str:
         claims = orjson.loads(base64.urlsafe_b64decode(parts[1] + "=" * (-len(parts[1]) % 4)))
     except (binascii.Error, ValueError):
         return ""
-    return str(claims.get("iss", "")) if isinstance(claims, dict) else ""
-
-
-def _username(claims: Object, claim: str) -> str:
-    name = claims.get(claim)
-    if not isinstance(name, str):
-        raise InvalidToken(f"oidc: parse username claims {quote(claim)}: claim not present")
-    if claim == "email" and claims.get("email_verified", True) is not True:
-        raise InvalidToken("oidc: email not verified")
-    return name
-
-
-def _groups(claims: Object, claim: str) -> list[str]:
-    """Return the groups in a claim, which may be one string or a list of strings."""
-    value = claims.get(claim) or []
-    groups = [value] if isinstance(value, str) else value
-    if not isinstance(groups, list) or not all(isinstance(group, str) for group in groups):
-        raise InvalidToken(f"oidc: parse groups claim {quote(claim)}: it holds no strings")
-    return groups
-
-
-def _parse_object(body: bytes, url: str) -> Object:
-    try:
-        parsed = orjson.loads(body)
-    except orjson.JSONDecodeError:
-        parsed = None
-    if not isinstance(parsed, dict):
-        raise WebhookError(f"GET {quote(url)}: the response is not a JSON object")
-    return parsed
+    issuer = str(claims.get("iss", "")) if isinstance(claims, dict) else ""
+    return f"https://{issuer}" if issuer == "accounts.google.com" else issuer  # Google may leave out the scheme

@@ -17,10 +17,13 @@ def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthe
         secrets = lookup("", "v1", "secrets")
         assert secrets is not None, "secrets are a row of the resource table"
         authenticators.append(BootstrapTokens(cacher.cache(secrets)))
-    if options.oidc_issuer_url:
+    if options.oidc_issuer_url or options.authentication_config:
         from minik8s.apiserver.authentication.oidc import OpenIdTokens
 
-        authenticators.append(OpenIdTokens(options))
+        oidc = OpenIdTokens(options, options.service_account_issuers)
+        if options.authentication_config:
+            oidc.start_reloading()
+        authenticators.append(oidc)
     if options.authentication_token_webhook_config_file:
         from minik8s.apiserver.authentication.tokenwebhook import TokenWebhook
         from minik8s.apiserver.webhooks.generic import GenericWebhook
@@ -30,3 +33,17 @@ def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthe
         cache_ttl = options.authentication_token_webhook_cache_ttl
         authenticators.append(TokenWebhook(webhook, version, cache_ttl))
     return authenticators
+
+
+def anonymous_access(options: Options, authenticators: list[TokenAuthenticator]) -> bool | frozenset[str]:
+    """Return whether requests without credentials are accepted, or the only paths at which they are."""
+    if not options.authentication_config:
+        return options.anonymous_auth
+    from minik8s.apiserver.authentication.oidc import OpenIdTokens
+
+    [anonymous] = (each.anonymous for each in authenticators if isinstance(each, OpenIdTokens))
+    if anonymous is None:
+        return options.anonymous_auth
+    if not options.anonymous_auth:
+        raise ValueError("--anonymous-auth cannot be set when the file of --authentication-config has anonymous")
+    return frozenset(condition.path for condition in anonymous.conditions) or anonymous.enabled

@@ -142,6 +142,9 @@ class Options(UpstreamFlags, IdentityOptions, TlsOptions, Logging):
 
     def __post_init__(self) -> None:
         super().__post_init__()
+        oidc_defaults = {name: value for name, value in vars(IdentityOptions()).items() if name.startswith("oidc_")}
+        if self.authentication_config and any(getattr(self, name) != value for name, value in oidc_defaults.items()):
+            raise ValueError("--authentication-config and the --oidc-* flags are mutually exclusive")
         if self.cert_dir and not (self.tls_cert_file or self.tls_private_key_file):
             object.__setattr__(self, "tls_cert_file", os.path.join(self.cert_dir, "apiserver.crt"))
             object.__setattr__(self, "tls_private_key_file", os.path.join(self.cert_dir, "apiserver.key"))

@@ -10,6 +10,7 @@ class IdentityOptions:
     """The flags for external authenticators and authorizers. An empty path means unset; durations are in seconds."""
 
     enable_bootstrap_token_auth: bool = flag(False, "accept the bootstrap tokens stored as Secrets in kube-system")
+    authentication_config: str = flag("", "YAML file with an AuthenticationConfiguration; reloaded when it changes")
     oidc_issuer_url: str = flag("", "https URL of the OpenID Connect provider whose ID tokens are accepted")
     oidc_client_id: str = flag("", "audience that ID tokens must have")
     oidc_ca_file: str = flag("", "CA certificate that verifies the provider (default: the system's CAs)")

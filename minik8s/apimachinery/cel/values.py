@@ -213,7 +213,9 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
     if type(other) is UnorderedList:
         return isinstance(one, list) and equal(budget, other, one)
     if kind is not type(other):
-        return kind in _NUMBERS and type(other) in _NUMBERS and one == other
+        are_maps = NAMES.get(kind) == "map" and NAMES.get(type(other)) == "map"
+        if not are_maps:
+            return kind in _NUMBERS and type(other) in _NUMBERS and one == other
     if kind is str or kind is bytes:
         budget.count_steps(len(one) // _COMPARED_PER_STEP)
     elif kind is list:

@@ -4,14 +4,15 @@ import json
 import ssl
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 import jwt
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.harness import Pki
@@ -19,24 +20,35 @@ from tests.apiserver.harness import Pki
 
 class IdentityServer:
     """The server's state: ``users`` by opaque token, the verbs ``allowed`` to everyone, and the reviews received
-    (``asked``).
+    (``asked``). Each of ``realms`` is a further issuer, at ``url/realm``.
     """
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, realms: Collection[str] = ()) -> None:
         self.url = url
+        self._realms = realms
         self.users: dict[str, Object] = {}
         self.allowed: set[str] = set()
         self.asked: list[Object] = []
-        self._key = ec.generate_private_key(ec.SECP256R1())
+        self.key = ec.generate_private_key(ec.SECP256R1())
+
+    @cached_property
+    def rsa_key(self) -> rsa.RSAPrivateKey:
+        return rsa.generate_private_key(65537, 2048)
 
     def token(self, key: Any = None, **claims: Any) -> str:
         """Return an ID token for the audience ``minik8s``, valid for an hour; ``claims`` override the defaults."""
         standard = {"iss": self.url, "aud": "minik8s", "exp": int(time.time()) + 3600, "sub": "jane"}
-        return jwt.encode(standard | claims, key or self._key, "ES256", headers={"kid": "one"})
+        return jwt.encode(standard | claims, key or self.key, "ES256", headers={"kid": "one"})
 
     def get(self, path: str) -> Object:
+        public = jwt.algorithms.ECAlgorithm.to_jwk(self.key.public_key(), as_dict=True)
+        realm = path.split("/")[1]
+        if realm in self._realms and path.endswith("/keys"):
+            second = jwt.algorithms.RSAAlgorithm.to_jwk(self.rsa_key.public_key(), as_dict=True)
+            return {"keys": [{**public, "kid": "one"}, {**second, "kid": "rsa"}]}
+        if realm in self._realms:
+            return {"issuer": f"{self.url}/{realm}", "jwks_uri": f"{self.url}/{realm}/keys"}
         if path == "/keys":
-            public = jwt.algorithms.ECAlgorithm.to_jwk(self._key.public_key(), as_dict=True)
             return {"keys": [{"kid": "strange", "kty": "none"}, {**public, "kid": "one", "alg": "ES256", "use": "sig"}]}
         return {"issuer": self.url, "jwks_uri": f"{self.url}/keys"}
 
@@ -56,7 +68,7 @@ class IdentityServer:
 
 
 @contextmanager
-def running(pki: Pki) -> Iterator[IdentityServer]:
+def running(pki: Pki, realms: Collection[str] = ()) -> Iterator[IdentityServer]:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
 
@@ -81,7 +93,7 @@ def running(pki: Pki) -> Iterator[IdentityServer]:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*pki.issue("identity", "identity", server=True))
     listener.socket = context.wrap_socket(listener.socket, server_side=True)
-    server = IdentityServer(f"https://127.0.0.1:{listener.server_address[1]}")
+    server = IdentityServer(f"https://127.0.0.1:{listener.server_address[1]}", realms)
     thread = threading.Thread(target=listener.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True)
     thread.start()
     try:

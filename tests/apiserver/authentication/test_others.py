@@ -140,21 +140,19 @@ def oidc(identities, pki, **changes):
 
 async def test_an_unverified_email_address_is_no_user_name(identities, pki):
     authenticator = oidc(identities, pki, username_claim="email")
-    async with authenticator._client:
-        user, _ = await authenticator.identify(identities.token(email="dev@example.com", email_verified=True), ())
-        assert user.name == "dev@example.com"
-        for verified in (False, "false"):
-            with pytest.raises(InvalidToken, match="email not verified"):
-                await authenticator.identify(identities.token(email="dev@example.com", email_verified=verified), ())
+    user, _ = await authenticator.identify(identities.token(email="dev@example.com", email_verified=True), ())
+    assert user.name == "dev@example.com"
+    for verified in (False, "false"):
+        with pytest.raises(InvalidToken, match="email not verified"):
+            await authenticator.identify(identities.token(email="dev@example.com", email_verified=verified), ())
 
 
 async def test_the_keys_of_a_provider_that_names_another_issuer_are_not_trusted(identities, pki):
     issuer = f"{identities.url}/tenant"
     authenticator = oidc(identities, pki, issuer_url=issuer)
-    async with authenticator._client:
-        for reason in ("issuer did not match", "failed to verify signature"):  # the second comes without a fetch
-            with pytest.raises(InvalidToken, match=reason):
-                await authenticator.identify(identities.token(iss=issuer), ())
+    for reason in ("issuer did not match", "failed to verify signature"):  # the second comes without a fetch
+        with pytest.raises(InvalidToken, match=reason):
+            await authenticator.identify(identities.token(iss=issuer), ())
 
 
 @pytest.mark.parametrize(
