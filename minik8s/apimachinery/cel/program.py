@@ -15,8 +15,7 @@ class Program:
 
     Variable types are CEL type names or messages in ``pool``. ``type`` is the result type, such as ``list<string>``.
     The expression becomes a Python function of one *frame*: a list with the budget, and then a slot for each variable.
-    ``used`` maps the variables that it reads to their slots. The constructor raises CompileError with upstream's
-    message.
+    ``used`` maps the variables that it reads to their slots. Raises CompileError with upstream's message.
     """
 
     def __init__(self, expression: str, variables: Mapping[str, str], pool: Pool | None = None) -> None:
@@ -24,16 +23,17 @@ class Program:
         checked = check(expression, variables, pool)
         self.type = checked.type
         try:
-            tree = read(checked.data, checked.around)
-            self._run, frame_size, self.used = build(tree, variables)
+            self._run, frame_size, self.used = build(read(checked.data, checked.around), variables)
         except RecursionError:
             raise CompileError("expression is nested too deeply") from None
-        self._empty_slots = (None,) * (frame_size - 1)
+        self._empty_frame: Frame = [None] * frame_size
+        self._variable_slots = tuple(self.used.items())
 
     def evaluate(self, values: Mapping[str, Any], budget: Budget) -> Any:
         """Evaluate the expression; ``values.py`` lists the result types. Raises EvaluationError."""
-        frame: Frame = [budget, *self._empty_slots]
-        for name, slot in self.used.items():
+        frame = self._empty_frame.copy()
+        frame[0] = budget
+        for name, slot in self._variable_slots:
             frame[slot] = values.get(name, MISSING)
         checkpoint()  # lets other requests run
         previous_cap = budget.cap(CALL_LIMIT)  # one expression may use only part of a shared budget
