@@ -25,6 +25,7 @@ from minik8s.kubeclient import Client, Config, EventRecorder, Informer, Resource
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet import _containerized, _nodeview, admission, cnifiles
 from minik8s.kubelet._containerized import desktop, rootdir
+from minik8s.kubelet._devices import DevicePlugins
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
@@ -163,7 +164,7 @@ class Kubelet:
         self.references = ReferenceManager(self.client, self.workers.retry)
 
     def _build_volumes_and_devices(self, root: bool) -> None:
-        """Build the CSI and DRA managers, the plugin registry that feeds them, and the volume manager."""
+        """Build the CSI, DRA and device managers, the plugin registry that feeds them, and the volume manager."""
         client = self.client
         layout = self.layout
         state = self.node_state
@@ -183,8 +184,14 @@ class Kubelet:
             record_event=self.events.event,
         )
         self.devices = DRAManager(client, layout, host, node=state.get_node, on_registered=self.workers.wake_all)
+        self._device_plugins = DevicePlugins(layout, host, state, self.workers, self._has_ended)
         self._plugins = PluginManager(
-            layout.plugin_sockets, {"CSIPlugin": self.csi.drivers, "DRAPlugin": self.devices.drivers}
+            layout.plugin_sockets,
+            {
+                "CSIPlugin": self.csi.drivers,
+                "DRAPlugin": self.devices.drivers,
+                "DevicePlugin": self._device_plugins.manager,
+            },
         )
         claims = ClaimVolumes(client, layout, self.csi, host, self.events.event)
         allocatable = status.allocatable(self.machine, self.options.max_pods)
@@ -276,6 +283,7 @@ class Kubelet:
             state=self.node_state,
             on_network_ready=self.workers.wake_all,
             volumes_in_use=self.csi.in_use,
+            devices=self._device_plugins.amounts,
         )
         self.registration = registration
         self.lease = NodeLease(self.client, options.node_name, lambda: registration.uid)
@@ -309,7 +317,9 @@ class Kubelet:
         hooks = HandlerRunner(runtime, cache)
         stopper = ContainerStopper(runtime, cache, hooks, layout, record_event)
         images = ImageManager(self.images)
-        starter = ContainerStarter(runtime, cache, layout, images, configs, hooks, stopper, record_event)
+        starter = ContainerStarter(
+            runtime, cache, layout, images, configs, hooks, stopper, record_event, self._device_plugins.attach
+        )
         classes = RuntimeClasses(self.client)
         runner = KubeRuntimeManager(runtime, cache, settings, self.results, classes, starter, stopper, record_event)
         prerequisites = Prerequisites(
@@ -385,6 +395,7 @@ class Kubelet:
         dispatcher.follow(self.static)
         await self.registration.update_runtime_status()
         loops = [self.cache.run(), self.evictions.run(self.workers), shutdown_server.run(self.layout.shutdown_socket)]
+        loops.append(self._device_plugins.run(self.devices, self.cpus))
         if runtime_name == "native":  # any other has a socket of its own
             loops.append(criserver.serve(self.layout.cri_socket, self.runtime, self.images))
         if _containerized.is_enabled():
@@ -431,6 +442,12 @@ class Kubelet:
         """Return the UIDs of the pods that hold resources, or None until every pod source has synced."""
         return self.workers.holding() if self._sources_ready else None
 
+    def _has_ended(self, uid: str) -> bool:
+        """Return whether a pod is known to run no container, now or later."""
+        worker = self.workers.get(uid)
+        may_start = worker.holds_resources if worker else not self._sources_ready
+        return not may_start and not self.cache.pod(uid).running
+
     # --- admission ----------------------------------------------------------------------------------------------
 
     def _admit(self, pod: v1.Pod, others: list[v1.Pod]) -> admission.Rejection | None:
@@ -443,6 +460,7 @@ class Kubelet:
         rejection = rejection or self.evictions.admit(pod) or self.options.sysctls.refuse(pod)
         if rejection or not node:
             return rejection
+        node = self._device_plugins.for_admission(node)
         rejection = admission.check_predicates(pod, node, others)
         if rejection and rejection[0].startswith("OutOf"):
             return None if self.evictions.preempt_for(pod, node, others, self.workers) else rejection

@@ -28,6 +28,9 @@ class Layout:
         self.plugin_sockets = self.root / "plugins_registry"  # plugin registration sockets
         self.csi = self.root / "plugins" / "kubernetes.io" / "csi"  # staged CSI volumes
         self.devices = self.root / "dra_manager_state"  # the checkpoint of prepared DRA claims
+        self.device_plugins = self.root / "device-plugins"  # their sockets, and the kubelet's
+        self.device_allocations = self.root / "device_manager_state"  # the checkpoint of their devices
+        self.pod_resources_socket = self.root / "pod-resources" / "kubelet.sock"
         self.volume_owners = self.root / "volume_owner_state"  # who wrote to volumes, without subordinate ids
         self.shutdown_socket = self.root / "shutdown.sock"  # where mk8s down asks for the pods to be stopped
         self.cri_socket = self.root / "cri.sock"  # where crictl reaches the native runtime

@@ -10,7 +10,7 @@ FOLDERS = [
     ROOT / "minik8s" / name
     for name in (
         "apiserver/encryption", "etcd_raft/proto", "kubelet/cri/remote/proto", "kubelet/csi/proto", "kubelet/dra/proto",
-        "kubelet/plugins/proto",
+        "kubelet/plugins/proto", "kubelet/_devices/proto",
     )
 ]  # fmt: skip
 

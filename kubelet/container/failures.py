@@ -7,6 +7,7 @@ CREATE = "CreateContainerError"
 RUN = "RunContainerError"
 CRASH_LOOP = "CrashLoopBackOff"
 POST_START = "PostStartHookError"
+DEVICE_UNAVAILABLE = "DeviceUnavailable"  # upstream fails the pod instead
 IMAGE_PULL = "ErrImagePull"
 IMAGE_PULL_BACKOFF = "ImagePullBackOff"
 IMAGE_NEVER_PULL = "ErrImageNeverPull"

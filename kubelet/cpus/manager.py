@@ -50,9 +50,16 @@ class CPUManager:
     def _shared(self) -> CpuSet:
         return frozenset(self._cores) - checkpoint.taken_by(self._assigned)
 
+    @property
+    def allocatable(self) -> CpuSet:
+        return frozenset(self._cores) - self._reserved
+
+    def exclusive(self, uid: str, container: str) -> CpuSet:
+        return self._assigned.get(uid, {}).get(container, frozenset())
+
     def cpuset_for(self, uid: str, container: str) -> str:
         """Return the CPUs that a container may run on, in the kernel's list format."""
-        return cpuset.write(self._assigned.get(uid, {}).get(container) or self._shared)
+        return cpuset.write(self.exclusive(uid, container) or self._shared)
 
     def admit(self, pod: v1.Pod) -> Rejection | None:
         """Assign the pod's exclusive CPUs, or return a rejection if too few are free."""

@@ -132,11 +132,14 @@ def _apply_edit(config: ContainerConfig, edit: Any) -> ContainerConfig:
     security = replace(
         config.security, supplemental_groups=[*config.security.supplemental_groups, *(int(g) for g in groups if g)]
     )
+    # A device plugin may name a path both directly and through CDI.
+    devices = {each.container_path: each for each in (*config.devices, *map(_device, edit.get("deviceNodes") or ()))}
+    mounts = {each.container_path: each for each in (*config.mounts, *map(_mount, edit.get("mounts") or ()))}
     return replace(
         config,
         envs=[*(entry for entry in config.envs if entry[0] not in variables), *variables.items()],
-        devices=[*config.devices, *map(_device, edit.get("deviceNodes") or ())],
-        mounts=[*config.mounts, *map(_mount, edit.get("mounts") or ())],
+        devices=list(devices.values()),
+        mounts=list(mounts.values()),
         security=security,
     )
 

@@ -127,15 +127,18 @@ class PreparedClaims:
 
     # --- container configuration
 
-    def cdi_devices(self, pod: v1.Pod, container: v1.Container) -> Iterator[str]:
-        """Yield the CDI device names for the claims, or single requests of claims, that a container refers to."""
+    def of_container(self, pod: v1.Pod, container: v1.Container) -> Iterator[tuple[ClaimInfo, str]]:
+        """Yield each claim that a container refers to, with the request that it names, if any."""
         claims = {entry: f"{meta.namespace(pod)}/{name}" for entry, name, _ in resourceclaims.names(pod)}
         for used in (container.get("resources") or {}).get("claims") or ():
-            info = self._claims.get(claims.get(used["name"], ""))
-            if info is None:
-                continue
+            if info := self._claims.get(claims.get(used["name"], "")):
+                yield info, used.get("request") or ""
+
+    def cdi_devices(self, pod: v1.Pod, container: v1.Container) -> Iterator[str]:
+        """Yield the CDI device names for the claims, or single requests of claims, that a container refers to."""
+        for info, request in self.of_container(pod, container):
             for device in chain.from_iterable(info.drivers.values()):
-                if _is_for(device, used.get("request") or ""):
+                if _is_for(device, request):
                     yield from device.cdi
 
     # --- unpreparing

@@ -14,6 +14,7 @@ from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes.hostpath import HostPaths
 
 if TYPE_CHECKING:
+    from minik8s.kubelet.dra.checkpoint import ClaimInfo
     from minik8s.kubelet.dra.claiminfo import PreparedClaims
     from minik8s.kubelet.dra.drivers import DeviceDrivers
 
@@ -69,6 +70,11 @@ class DRAManager:
     def cdi_devices(self, pod: v1.Pod, container: v1.Container) -> list[str]:
         """Return the CDI device names for a container. Call after ``prepare``."""
         return list(self._claims.cdi_devices(pod, container)) if pod["spec"].get("resourceClaims") else []
+
+    def of_container(self, pod: v1.Pod, container: v1.Container) -> "list[ClaimInfo]":
+        """Return the prepared claims that a container refers to."""
+        used = self._claims.of_container(pod, container) if self.holds(pod["metadata"]["uid"]) else ()
+        return [claim for claim, _ in used]
 
     def holds(self, uid: str) -> bool:
         """Return whether any claim is still prepared for the pod."""

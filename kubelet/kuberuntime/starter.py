@@ -1,6 +1,6 @@
 """Starts a container: back-off check, image pull, configuration, create, start and postStart hook."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import v1
 from minik8s.componentbase.formats.duration import format_seconds
@@ -9,7 +9,9 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubelet import loglinks
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
+from minik8s.kubelet.container.resources import limits
 from minik8s.kubelet.criapi import (
+    ContainerConfig,
     ContainerState,
     ContainerStatus,
     PodSandboxConfig,
@@ -30,7 +32,10 @@ from minik8s.kubelet.volumes.ownership import has_one_id
 
 
 class ContainerStarter:
-    """Starts containers and records an event for each step."""
+    """Starts containers and records an event for each step.
+
+    ``attach_devices(pod, container, sandbox_id, config)`` adds the devices of device plugins to ``config``.
+    """
 
     def __init__(
         self,
@@ -42,6 +47,7 @@ class ContainerStarter:
         hooks: HandlerRunner,
         stopper: ContainerStopper,
         record_event: RecordEvent,
+        attach_devices: Callable[[v1.Pod, v1.Container, str, ContainerConfig], Awaitable[None]] | None = None,
     ) -> None:
         self._runtime = runtime
         self._cache = cache
@@ -51,6 +57,7 @@ class ContainerStarter:
         self._hooks = hooks
         self._stopper = stopper
         self._record_event = record_event
+        self._attach_devices = attach_devices
         self._backoff = KeyedBackoff()
 
     async def start(
@@ -99,6 +106,8 @@ class ContainerStarter:
             await self._stopper.remove_containers([previous])  # an earlier kubelet died between create and start
         try:
             config = self._config_builder.container(pod, container, image, attempt)
+            if self._attach_devices and limits(container):
+                await interruptible(self._attach_devices(pod, container, sandbox_id, config))
         except ContainerFailure as failure:
             record_event("Warning", "Failed", f"Error: {failure}")
             raise

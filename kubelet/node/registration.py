@@ -47,7 +47,8 @@ class NodeRegistration:
     """Registers the Node and posts its status.
 
     ``record_event(type, reason, message)`` records a node event. ``problems()`` returns further reasons for
-    NotReady, and ``pressures()`` the pressure conditions that are true.
+    NotReady, and ``pressures()`` the pressure conditions that are true. ``devices()`` returns the capacity and the
+    allocatable of device plugins' resources.
     """
 
     def __init__(
@@ -64,6 +65,7 @@ class NodeRegistration:
         state: NodeState | None = None,
         on_network_ready: Callable[[], None] = lambda: None,
         volumes_in_use: Callable[[], list[str]] = list,
+        devices: Callable[[], tuple[dict[str, str], dict[str, str]]] = lambda: ({}, {}),
     ) -> None:
         self._nodes: ResourceClient[v1.Node] = client.resource("v1", "nodes")
         self._options = options
@@ -73,6 +75,7 @@ class NodeRegistration:
         self._record_event = record_event
         self._problems = problems
         self._pressures = pressures
+        self._devices = devices
         self._version = ("unknown", "")
         self._sent_at = 0.0
         self._image_list: list[Image] = []
@@ -182,12 +185,13 @@ class NodeRegistration:
         conditions.append(status.ready([*problems, *self._problems()]))
         now = now_rfc3339()
         extended = status.extended(old)
+        devices, healthy_devices = self._devices()
         in_use = self.volumes_in_use()
         return {
             **old,
             **({"volumesInUse": in_use} if in_use or old.get("volumesInUse") else {}),
-            "capacity": {**status.capacity(self._machine, options.max_pods), **extended},
-            "allocatable": {**status.allocatable(self._machine, options.max_pods), **extended},
+            "capacity": {**status.capacity(self._machine, options.max_pods), **extended, **devices},
+            "allocatable": {**status.allocatable(self._machine, options.max_pods), **extended, **healthy_devices},
             "conditions": status.with_conditions(old.get("conditions") or [], conditions, now),
             "addresses": status.addresses(options.node_name, options.node_ips),
             "daemonEndpoints": {"kubeletEndpoint": {"Port": options.port}},

@@ -29,7 +29,9 @@ class PluginConnection:
         target = f"unix:/proc/self/fd/{self._folder}/{socket.name}"
         self.channel = grpc.aio.insecure_channel(target, options=options)
 
-    async def call(self, method: str, request: Any, response_type: Any, *, seconds: float) -> Any:
+    async def call(
+        self, method: str, request: Any, response_type: Any, *, seconds: float, wait_for_ready: bool = False
+    ) -> Any:
         """Make a unary call with a deadline of ``seconds``, and return the response. Raises DriverError."""
         try:
             send = self.channel.unary_unary(
@@ -37,7 +39,7 @@ class PluginConnection:
                 request_serializer=type(request).SerializeToString,
                 response_deserializer=response_type.FromString,
             )
-            return await send(request, timeout=seconds)
+            return await send(request, timeout=seconds, wait_for_ready=wait_for_ready)
         except (asyncio.CancelledError, grpc.aio.UsageError):
             # Closing the channel, as when a driver registers again, cancels its calls. That must not end the caller.
             if (task := asyncio.current_task()) and task.cancelling():
@@ -61,7 +63,8 @@ class RegistrationClient:
     async def info(self) -> PluginInfo:
         """Call GetInfo. Raises DriverError if it fails or the driver's name is invalid."""
         response = await self._call("GetInfo", registration.InfoRequest(), registration.PluginInfo)
-        if errors := names.dns1123_subdomain(response.name.lower()):
+        names_resource = response.type == "DevicePlugin"  # its handler validates that
+        if not names_resource and (errors := names.dns1123_subdomain(response.name.lower())):
             raise DriverError(f"driver name {response.name!r}: {errors[0]}")
         return PluginInfo(response.type, response.name, response.endpoint, tuple(response.supported_versions))
 

@@ -10,7 +10,7 @@ class PluginError(Exception):
 class PluginInfo(NamedTuple):
     """A plugin's GetInfo response.
 
-    ``type`` is CSIPlugin or DRAPlugin; ``endpoint`` is its socket's path as the plugin sees it.
+    ``type`` is CSIPlugin, DRAPlugin or DevicePlugin; ``endpoint`` is its socket's path as the plugin sees it.
     """
 
     type: str

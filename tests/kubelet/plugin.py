@@ -42,11 +42,14 @@ class Plugin:
         names = [name.removeprefix("_").title().replace("_", "") for name in dir(self) if name.startswith("_node_")]
         methods = {name: (f"{name}Request", f"{name}Response") for name in names}
         await self._serve(self.endpoint, services, messages, methods)
+        await self.announce()
+
+    async def announce(self) -> None:
         await self._serve(self._registration, ["pluginregistration.Registration"], registration, _REGISTRATION)
 
     @property
     def _registration(self) -> Path:
-        return self.kubelet / "plugins_registry" / f"{self.name}-reg.sock"
+        return self.kubelet / "plugins_registry" / f"{self.name}-reg.sock".replace("/", "-")
 
     async def _serve(self, socket: Path, services: Any, messages: Any, methods: dict[str, tuple[str, str]]) -> None:
         socket.unlink(missing_ok=True)

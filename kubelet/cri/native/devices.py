@@ -9,6 +9,7 @@ import os
 import stat
 import struct
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 
 from minik8s.kubelet.cri.native.seccomp import system_calls
 from minik8s.kubelet.criapi import Device, RuntimeServiceError
@@ -34,15 +35,18 @@ Rule = tuple[str, int, int, str]
 
 
 def rules(devices: Iterable[Device]) -> list[Rule]:
-    """Return the extra allow rules for a container's configured devices."""
-    try:
-        nodes = [(os.stat(device.host_path), device.permissions) for device in devices]
-    except OSError as error:
-        raise RuntimeServiceError(f"device {error.filename}: {error.strerror}") from None
-    return [
-        ("c" if stat.S_ISCHR(node.st_mode) else "b", os.major(node.st_rdev), os.minor(node.st_rdev), permissions)
-        for node, permissions in nodes
-    ]
+    """Return the extra allow rules for a container's devices. A directory, such as /dev/snd, stands for all in it."""
+    allowed: list[Rule] = []
+    for device in devices:
+        path = Path(device.host_path)
+        try:
+            nodes = [path.stat(), *(child.lstat() for child in path.rglob("*"))]
+        except OSError as error:
+            raise RuntimeServiceError(f"device {error.filename}: {error.strerror}") from None
+        for node in nodes:
+            if kind := {stat.S_IFCHR: "c", stat.S_IFBLK: "b"}.get(stat.S_IFMT(node.st_mode)):
+                allowed.append((kind, os.major(node.st_rdev), os.minor(node.st_rdev), device.permissions))
+    return allowed
 
 
 # linux/bpf.h

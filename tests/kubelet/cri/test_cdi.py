@@ -46,7 +46,12 @@ def test_cdi_spec_adds_devices_mounts_env_and_groups(folders: tuple[Path, Path])
     null = {"path": "/dev/lamp", "hostPath": "/dev/null", "type": "c", "major": 1, "minor": 3, "permissions": "rw"}
     mount = {"hostPath": "/usr", "containerPath": "/lamp", "options": ["ro", "nosuid", "rbind", "rslave"]}
     one = device("one", env=["A=2"], deviceNodes=[null], additionalGids=[44])
-    write(run / "a.json", one, device("two", env=["C=a=b"]), containerEdits={"mounts": [mount]})
+    write(
+        run / "a.json",
+        one,
+        device("two", env=["C=a=b"], deviceNodes=[null], mounts=[mount]),
+        containerEdits={"mounts": [mount]},
+    )
     write(etc / "b.json", device("one", env=["A=hidden by the other folder"]))
     (etc / "c.yaml").write_text("cdiVersion: 0.5.0\nkind: x.org/lamp\ndevices: [{name: three, containerEdits: {}}]\n")
     found = injected("one", "two", "three")

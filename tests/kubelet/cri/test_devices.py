@@ -1,10 +1,12 @@
 import os
+import stat
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from minik8s.kubelet.cri.native import devices
+from minik8s.kubelet.criapi import Device
 
 pytestmark = pytest.mark.root
 
@@ -42,3 +44,9 @@ def test_cgroup_v1_allow_list_matches_the_default_devices() -> None:
     assert lines[:3] == ["c *:* m", "b *:* m", "c 1:3 rwm"]
     assert "c 136:* rwm" in lines
     assert len(lines) == len(devices.ALLOWED)
+
+
+def test_a_directory_allows_the_devices_in_it(tmp_path: Path) -> None:
+    os.mknod(tmp_path / "null", stat.S_IFCHR, os.makedev(1, 3))
+    (tmp_path / "link").symlink_to("/dev/zero")
+    assert devices.rules([Device("/dev/snd", str(tmp_path), "rw")]) == [("c", 1, 3, "rw")]

@@ -45,7 +45,7 @@ def test_a_kubelet_imports_no_grpc_until_a_client_connects():
     script = "import sys, minik8s.kubelet.component; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     assert "minik8s.kubelet.server.criserver" in modules
-    assert [name for name in modules if "grpc" in name or "protobuf" in name] == []
+    assert [name for name in modules if "grpc" in name or "protobuf" in name or "._devices." in name] == []
 
 
 async def test_the_kubelets_containers_are_listed_filtered_and_inspected_by_short_ids(native, cri):

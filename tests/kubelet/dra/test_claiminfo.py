@@ -11,6 +11,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.dra import checkpoint, drivers
 from minik8s.kubelet.dra.checkpoint import ClaimInfo, Device
 from tests.kubelet.conftest import Node
+from tests.kubelet.devices.plugin import pod_resources
 from tests.kubelet.dra.driver import DeviceDriver
 
 API = "resource.k8s.io/v1"
@@ -72,6 +73,9 @@ async def test_shared_claim_is_prepared_once_and_unprepared_after_a_kubelet_rest
     assert [(c.namespace, c.name, c.uid) for c in asked.claims] == [(node.namespace, "lamp", uid)]
     given = {c.metadata.name: c.cdi_devices for c in node.runtime.configs.values()}
     assert given == {"c": [f"{driver.name}/lamp={uid}-lamp-0"], "without": []}
+    uses, without = (await pod_resources(driver.kubelet, pod_name="one", pod_namespace=node.namespace)).containers
+    listed = [(c.claim_name, d.driver_name, d.device_name) for c in uses.dynamic_resources for d in c.claim_resources]
+    assert (listed, without.dynamic_resources) == ([("lamp", driver.name, "lamp-0")], [])
 
     await node.kill()
     await node.start()
