@@ -19,7 +19,7 @@ from google.protobuf.message import DecodeError
 from minik8s.componentbase.process import first_failure
 from minik8s.etcd_raft.grpc.server import Server, ServerConnection, ServerStream, Unary
 from minik8s.etcd_raft.grpc.status import Code, RpcError
-from minik8s.kubelet import criapi
+from minik8s.kubelet import _unixsocket, criapi
 from minik8s.kubelet.cri.native.runtime import NativeRuntime
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
@@ -40,17 +40,9 @@ async def run(listener: socket.socket, runtime: criapi.RuntimeService, images: c
     methods = _methods(RuntimeService(runtime, streaming)) | _methods(ImageService(images, runtime.image_directory))
     server = Server(methods, max_message=_MAX_MESSAGE)
     try:
-        await first_failure(streaming.run(), _accept(listener, server))
+        await first_failure(streaming.run(), _unixsocket.accept(listener, lambda: ServerConnection(server)))
     finally:
         await server.stop(0)
-
-
-async def _accept(listener: socket.socket, server: Server) -> None:
-    # Not create_unix_server, which looks at the socket's path: that led through a descriptor which is closed by now.
-    loop = asyncio.get_running_loop()
-    while True:
-        client, _ = await loop.sock_accept(listener)
-        await loop.connect_accepted_socket(lambda: ServerConnection(server), client)
 
 
 def _methods(service: object) -> dict[str, Unary]:
