@@ -338,6 +338,10 @@ CASES = {
         lambda phase: pod(status={"phase": phase, "reason": "Evicted"}), "Failed", "Succeeded", "Set requests"),
     "unschedulable": (pending, "0/1 nodes are available: 1 Insufficient cpu.", None, "Lower the pod's requests"),
     "surge_deadlock": (lambda ready: rollout(partial(pending, "no free ports"), ready), 1, 0, "Let old pods go first"),
+    "device_shortage": (
+        lambda name: [pending(f"1 Insufficient {name}.", resources={"requests": {name: "1"}}),
+                      obj("Node", "node-1", status={"capacity": {name: "1"}, "allocatable": {name: "0"}})],
+        "a.org/gpu", "cpu", "on node-1, devices of a.org/gpu are unhealthy"),
     "not_scheduled": (
         lambda name: pending(node=name, spec={"schedulerName": "mine"}), "", "node-1", "scheduler named mine"),
     "setup_fails": (

@@ -26,6 +26,7 @@ from minik8s.diagnosis.model import Ref
 
 #: A pattern in the kubelet's reason and message -> advice.
 _BLOCKED = {
+    "^DeviceUnavailable": "Check the device, and its plugin's pod on this node. The kubelet retries by itself.",
     "are damaged": "Load, build or pull the image again: mk8s image --help",
     "InvalidImageName": "Correct the image's name: [REGISTRY/]REPOSITORY[:TAG], with the repository in lower case.",
     "ConfigError": "Create what the message names, or correct the container's env or securityContext.",

@@ -2,7 +2,8 @@
 
 import re
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, podresources, quantity
+from minik8s.apimachinery.resourcequota import is_extended
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import podspec, verdicts
 from minik8s.diagnosis._facts.containers import Container, State, data_of
@@ -135,6 +136,40 @@ def surge_deadlock(it: Pod) -> Seen:
     current = it.facts.controller(it.obj, "ReplicaSet") if is_held else None
     if current and serving_predecessor(it.facts, current):
         yield seen(deployment=it.facts.controller(current, "Deployment"))
+
+
+@refinement()
+@says("{is_absent:if}no node has {resource}")
+@says("on {ailing}, devices of {resource} are unhealthy, or their plugin is not running")
+@says("no node has enough free devices of {resource}")
+@shows("in use by {holders}", "{is_absent:if}the nodes have {offered}")
+@advises("{is_absent:if}Correct the resource's name, or run its device plugin on a node that has the device.")
+@advises("{ailing:if}Check the devices, and the log of their plugin's pod on {ailing}.")
+@advises("Request fewer, or stop a pod that has one. To hand a device over in a rollout, use the Recreate strategy.")
+def device_shortage(it: Pod) -> Seen:
+    """The scheduler finds too little of an extended resource, which is what device plugins offer."""
+    for resource in filter(is_extended, podresources.pod_requests(it.obj) if it.stage is Stage.REJECTED else ()):
+        if f"Insufficient {resource}" not in it.rejection or not (nodes := it.facts.all("Node")):
+            continue
+        capacity = {meta.name(node): _devices(node, "capacity") for node in nodes}
+        healthy = {meta.name(node): _devices(node, "allocatable") for node in nodes}
+        offered = sorted(set().union(*capacity.values()))
+        ailing = [name for name in capacity if healthy[name].get(resource, 0) < capacity[name].get(resource, 0)]
+        active = filter(podspec.is_active, it.facts.widest("Pod", it.namespace))
+        holders = [pod for pod in active if pod["spec"].get("nodeName") and resource in podresources.pod_requests(pod)]
+        yield seen(
+            resource=resource,
+            is_absent=resource not in offered,
+            offered=offered,
+            ailing=ailing,
+            holders=[str(Ref.from_object(pod)) for pod in holders],
+        )
+
+
+def _devices(node: meta.Object, field: str) -> dict[str, int]:
+    """Return the extended resources of which a node's ``capacity`` or ``allocatable`` has any."""
+    amounts = (node.get("status") or {}).get(field) or {}
+    return {name: count for name in filter(is_extended, amounts) if (count := quantity.value(amounts[name]))}
 
 
 @cause("NotScheduled", proximate=True)
