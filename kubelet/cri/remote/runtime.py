@@ -14,7 +14,7 @@ import orjson
 
 from minik8s.componentbase import wait
 from minik8s.componentbase.linux import cgroups, syscalls
-from minik8s.componentbase.linux.privileges import other_users
+from minik8s.componentbase.linux.privileges import has_root, other_users
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri import cdi
 from minik8s.kubelet.cri.events import EventHub
@@ -287,6 +287,8 @@ class RemoteRuntime:
             os.makedirs(os.path.dirname(log), mode=0o755, exist_ok=True)
         if config.cdi_devices and not self._supports_cdi:
             config = cdi.inject(config)
+        if config.devices and not has_root():
+            config = bind_renamed_devices(config)
         own_paths = await self._images.own_program_paths(image)
         program_mounts = []
         if own_paths is not None:
@@ -440,3 +442,10 @@ def _supports_cdi(name: str, version: str, settings: str) -> bool:
         return name == "cri-o"
     newer = messages.release(version) >= (2, 0)
     return bool(orjson.loads(settings or "{}").get("enableCDI", newer))
+
+
+def bind_renamed_devices(config: criapi.ContainerConfig) -> criapi.ContainerConfig:
+    """Turn renamed devices into mounts: without root, runc looks for a device's container path on the host."""
+    renamed = [device for device in config.devices if device.container_path != device.host_path]
+    mounts = [*config.mounts, *(criapi.Mount(device.container_path, device.host_path) for device in renamed)]
+    return replace(config, mounts=mounts, devices=[device for device in config.devices if device not in renamed])

@@ -1,4 +1,6 @@
 from minik8s.kubelet.cri.containerd.rootlessrunc import inherit_namespaces, restrict
+from minik8s.kubelet.cri.remote.runtime import bind_renamed_devices
+from minik8s.kubelet.criapi import ContainerConfig, ContainerMetadata, Device, Mount
 
 RESOURCES = {"cpu": {"shares": 2}, "memory": {"limit": 1}, "pids": {"limit": 9}, "devices": [{"allow": False}]}
 
@@ -31,3 +33,9 @@ def test_container_with_its_pods_namespaces_is_unchanged(tmp_path):
     spec = {"linux": {"namespaces": list(namespaces)}, "mounts": [{"type": "proc"}, {"type": "mqueue"}]}
     inherit_namespaces(spec)
     assert spec == {"linux": {"namespaces": namespaces}, "mounts": [{"type": "proc"}, {"type": "mqueue"}]}
+
+
+def test_a_renamed_device_is_mounted():
+    devices = [Device("/dev/fuse", "/dev/fuse"), Device("/dev/zigbee", "/dev/ttyUSB0")]
+    config = bind_renamed_devices(ContainerConfig(ContainerMetadata("c"), "image", devices=devices))
+    assert (config.devices, config.mounts) == (devices[:1], [Mount("/dev/zigbee", "/dev/ttyUSB0")])

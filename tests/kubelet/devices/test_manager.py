@@ -166,6 +166,13 @@ async def test_bad_registrations_are_refused(plugin):
             await plugin.register(**fields)
 
 
+async def test_a_socket_of_another_user_is_explained(plugin, monkeypatch):
+    await plugin.listen()
+    monkeypatch.setattr("os.access", lambda path, *_, **__: path != plugin.endpoint)
+    with pytest.raises(DriverError, match="give the plugin runAsUser"):
+        await plugin.register()
+
+
 def test_a_corrupt_checkpoint_is_reported(tmp_path, caplog):
     (tmp_path / "state").write_text('{"a.org/b": [')
     assert allocations.load(tmp_path / "state") == {}
