@@ -284,7 +284,7 @@ def down(argv: list[str]) -> int:
             raise ClusterError("this clone's cluster runs under Compose: use docker compose down, or --name compose")
         is_clone = not existed and named == selection.COMPOSE and selection.clone()
         if not (existed and options.purge):
-            _refuse_if_elsewhere(home, named, "down --purge" if options.purge else "down")
+            _refuse_if_elsewhere(home, named, "down")  # never advise a purge of a cluster that is only a guess
         only_stops = options.keep_data or (options.keep_boot and not options.purge)
         leaves = existed and not only_stops
         has_left = leaves and joined_node.leave(home, purge=options.purge, grace_period=options.grace_period)

@@ -83,7 +83,9 @@ def running_elsewhere(name: str | None, verb: str) -> str:
             flag = "" if home.name == "default" else f" --name {home.name}"
             owner = "root" if other == 0 else f"{os.environ.get('SUDO_USER', other)}, without sudo,"
             program = _command_for(other, home.path.parent)
-            return f"cluster {home.name} runs as {owner} in {home.path}; use: {program} {verb}{flag}"
+            return (
+                f"cluster {home.name} runs as {owner} in {home.path}; if you mean that one, use: {program} {verb}{flag}"
+            )
     return ""
 
 
