@@ -4,6 +4,7 @@ import asyncio
 import os
 import shutil
 from pathlib import Path
+from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
@@ -81,9 +82,11 @@ class ClusterConfigFile:
         self._fill_control_plane(options)
         options.runtime = options.runtime or self._config.runtime
         options.layout = options.layout or self._config.layout
-        _check_names(options)
-        _check_ports(options)
-        chosen_ports = _choose_free_ports(options)
+        _check_names(options, stored.all_node_names if stored else [])
+        published = stored.settings.get("published", []) if stored else []
+        is_publishing = bool(pidfile.running(home, "published"))
+        _check_ports(options, published if is_publishing else [])
+        chosen_ports = _choose_free_ports(options, published, is_publishing=is_publishing)
 
         result = up(options, progress)
         if options.dry_run:
@@ -149,25 +152,18 @@ def _odd_member_count(members: int) -> int:
     return min(members if members % 2 else members - 1, _MAX_MEMBERS)
 
 
-def _check_names(options: UpOptions) -> None:
+def _check_names(options: UpOptions, existing: list[str]) -> None:
     """Raise ClusterError if the file would rename a node of an existing cluster."""
-    home = Home(options.name, options.parent)
-    if not home.exists():
-        return
-    existing = Spec.load(home).all_node_names
     names = options.settings["names"]
     if existing[: len(names)] != names[: len(existing)]:
         raise ClusterError(
-            f"cluster {home.name} has nodes {', '.join(existing)}; nodes are not renamed: start over with "
-            f"mk8s down --name {home.name} --purge"
+            f"cluster {options.name} has nodes {', '.join(existing)}; nodes are not renamed: start over with "
+            f"mk8s down --name {options.name} --purge"
         )
 
 
-def _check_ports(options: UpOptions) -> None:
+def _check_ports(options: UpOptions, already_published: list[list[Any]]) -> None:
     """Raise ClusterError if a TCP port to publish is in use by anything but this cluster."""
-    home = Home(options.name, options.parent)
-    record = pidfile.load(home.run / "published.pid")
-    already_published = Spec.load(home).settings.get("published", []) if record and record.alive else []
     for mapping in options.settings["published"]:
         protocol, address, port, node, target = mapping
         is_new = port > 0 and protocol == "tcp" and mapping not in already_published
@@ -177,25 +173,20 @@ def _check_ports(options: UpOptions) -> None:
             )
 
 
-def _choose_free_ports(options: UpOptions) -> list[str]:
+def _choose_free_ports(options: UpOptions, stored: list[list[Any]], *, is_publishing: bool) -> list[str]:
     """Give each mapping that has no host port the one that it had before, if that is available, or else a free one.
 
     Return a note for each, which is true once the cluster is up.
     """
     notes = []
-    home = Home(options.name, options.parent)
     mappings = options.settings["published"]
     taken = {port for _, _, port, _, _ in mappings}
     for index, (protocol, address, port, node, target) in enumerate(mappings):
         if port > 0:
             continue
-        stored = Spec.load(home).settings.get("published", []) if home.exists() else []
         unclaimed = [old for _, _, old, _, _ in stored if old not in taken]
         previous = next((old for old in unclaimed if [protocol, address, old, node, target] in stored), None)
-        if previous and pidfile.running(home, "published"):
-            port = previous
-        else:
-            port = ports.choose(previous or _FIRST_FREE_PORT, taken)
+        port = previous if previous and is_publishing else ports.choose(previous or _FIRST_FREE_PORT, taken)
         taken.add(port)
         mappings[index] = [protocol, address, port, node, target]
         notes.append(f"port {target}/{protocol} of {node} is published at {address}:{port}")

@@ -100,7 +100,7 @@ def _finish_copy(home: Home) -> None:
 
 def update_store(home: Home, spec: Spec, progress: Progress) -> None:
     """Bring the stopped store in line with the cluster's directory, subnet and peer ports."""
-    has_only_local_members = store_members(home) and not spec.has_store_address
+    has_only_local_members = store_members(home) and not spec.role.store_address
     if has_only_local_members:
         _rewrite_store(home, spec, progress)
     home.relocating.unlink()
@@ -133,7 +133,7 @@ def _adopt_unrecorded(home: Home, spec: Spec) -> None:
 def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
     if spec.host_is_node:
         shared = "node of a cluster on another machine"
-    elif not spec.members and not spec.has_kubeadm_layout:
+    elif spec.store.external_urls:
         shared = "external etcd"
     else:
         return
@@ -162,7 +162,8 @@ def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy:
     userfiles.relocate(spec, home, former, progress, is_copy=is_copy)
     spec.name = home.name
     settings = spec.settings
-    is_on_another_machine = spec.has_store_address and not rejoin.is_local(settings["store"])
+    address = spec.role.store_address
+    is_on_another_machine = address and not rejoin.is_local(address)
     if spec.is_origin and (is_copy or is_on_another_machine):
         settings.pop("machines", None)
         settings.pop("wireguard", None)

@@ -97,6 +97,6 @@ def start(
     startup = Startup(options, home, progress, spec, stored, netns_error)
     begun = _extras.start_of(registry.provider_for(home, spec), startup)
     begun.preflight()
-    for phase in (*_extras.repairs(begun), begun.launch):
+    for phase in () if options.dry_run else (*_extras.repairs(begun), begun.launch):
         phase.run()
     return spec, startup.plan, startup.running_components

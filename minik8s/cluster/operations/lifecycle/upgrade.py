@@ -40,7 +40,7 @@ def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = F
         journal = Journal(home, "upgrade", f"mk8s upgrade --name {home.name}")
         replace_components = partial(provider.in_network, lambda: provider_of(home).upgrade(progress, timeout))
         phases = [
-            _preparation(provider, journal, progress, timeout),
+            _preparation(provider, journal, progress),
             Phase("components", "replace the components, one at a time", replace_components),
             *_follow_ups(provider.spec, home, progress),
             *(_verification(provider.spec, journal, progress) if verifies else ()),
@@ -55,7 +55,7 @@ def _check(provider: Provider) -> None:
         raise ClusterError(f"nothing was upgraded: {full_disk}")
 
 
-def _preparation(provider: Provider, journal: Journal, progress: Progress, timeout: float) -> Phase:
+def _preparation(provider: Provider, journal: Journal, progress: Progress) -> Phase:
     """Return the phase after which a restarted component runs this version."""
     home = provider.home
     spec = provider.spec
@@ -64,19 +64,32 @@ def _preparation(provider: Provider, journal: Journal, progress: Progress, timeo
 
         return composeflags.for_upgrade(provider, journal, progress)
 
-    def replace_supervisor(netns_error: str) -> None:
-        with runner.uninterrupted() as signals:  # so that the cluster is never left without one
-            kill_supervisor(home)
-            start(UpOptions(home.name, timeout=timeout, adopt_running=True), home, spec, quiet, netns_error)
+    def take_over(*, dry_run: bool) -> None:
+        options = UpOptions(home.name, adopt_running=True, dry_run=dry_run)
+        quiet = Progress(quiet=True)  # `up` would report a supervisor that is gone
+
+        def work(netns_error: str) -> None:
+            if not dry_run:  # only now: without root, the way into the namespaces leads through it
+                kill_supervisor(home)
+            start(options, home, spec, quiet, netns_error)
+
+        try:
+            _placement.with_network_rights(home, spec, None, work)
+        finally:
             ports.release()
+
+    def check() -> None:
+        reconfiguration.Change(copy.deepcopy(spec), spec, journal, progress, is_requested=False).check()
+        take_over(dry_run=True)
+
+    def run() -> None:
+        with runner.uninterrupted() as signals:  # so that the cluster is never left without a supervisor
+            take_over(dry_run=False)
         if signals:
             raise KeyboardInterrupt
         progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")
 
-    quiet = Progress(quiet=True)  # `up` would report a supervisor that is gone
-    edits = reconfiguration.Change(copy.deepcopy(spec), spec, journal, progress, is_requested=False)
-    run = partial(_placement.with_network_rights, home, spec, None, replace_supervisor)
-    return Phase("supervisor", "replace the supervisor", run, check=edits.check)
+    return Phase("supervisor", "replace the supervisor", run, check=check)
 
 
 def _follow_ups(spec: Spec, home: Home, progress: Progress) -> Iterator[Phase]:
