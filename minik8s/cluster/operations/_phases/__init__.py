@@ -3,4 +3,6 @@
 - :mod:`.runner` checks, runs and undoes the phases. Read it first.
 - :mod:`.journal` records an operation until it has finished, for ``status`` and for its repetition.
 - :mod:`.lifecycle` and :mod:`.verify` have the phases that operations share.
+- :mod:`.start` has those of ``up``, and :mod:`.reconfiguration`, :mod:`.composeflags` and :mod:`.rollout` those of
+  new settings.
 """

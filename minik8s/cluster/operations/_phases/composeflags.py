@@ -6,7 +6,7 @@ from typing import cast
 import orjson
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import verify
+from minik8s.cluster.operations._phases import rollout, verify
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._phases.start import Extras, Start
@@ -31,14 +31,18 @@ def for_up(start: Start, journal: Journal) -> Extras:
     if not edits.find():
         return Extras()
 
+    # A component without replicas has no number.
+    names = {name for each in map(component_of, edits.previous) for name in (each, each.removesuffix("-0"))}
+    waits = [rollout.containers(start, names)]
+
     def undo() -> None:
         edits.go_back()
-        start.repeat()
+        start.repeat(waits)
 
     description = f"restart {', '.join(edits.previous)} with the flags in the Compose files"
     change = Phase("settings", description, edits.apply, check=edits.validate, undo=undo if edits.can_go_back else None)
     workloads = verify.workloads(journal, start.startup.progress, restarts_pods=False)
-    return Extras(before_launch=[change], once_usable=[workloads])
+    return Extras(before_launch=[change], after_launch=waits, once_usable=[workloads])
 
 
 def for_upgrade(provider: Provider, journal: Journal, progress: Progress) -> Phase:

@@ -54,13 +54,13 @@ def settings(start: Start, journal: Journal) -> Extras:
     if differs:
         journal.command += " --config FILE" if is_requested else " with the same flags"
     change = reconfiguration.Change(spec, startup.stored, journal, startup.progress, is_requested=is_requested)
-    rollout = []
+    waits = []
     if isinstance(spec.layout, Kubeadm):
-        from minik8s.cluster.operations._phases import staticpods
+        from minik8s.cluster.operations._phases import rollout
 
         if flags := {process.name: flags for process, flags in change.affected()}:
-            rollout.append(staticpods.rollout(start, flags))
-    return Extras([change.check], change.phases(partial(start.repeat, rollout)), rollout, change.verification())
+            waits.append(rollout.pods(start, flags))
+    return Extras([change.check], change.phases(partial(start.repeat, waits)), waits, change.verification())
 
 
 def sharing(start: Start, journal: Journal) -> Extras:

@@ -1,8 +1,9 @@
-"""The phase that brings new flags to the pods of the kubeadm layout. Upstream: kubeadm's ``upgradeComponent``."""
+"""Waits for the new generation of components that no supervisor runs. Upstream: kubeadm's ``upgradeComponent``."""
 
 import asyncio
 import contextlib
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
@@ -18,8 +19,14 @@ from minik8s.kubeclient import ApiError, TransportError
 _POLL_SECONDS = 0.5
 
 
-def rollout(start: Start, changes: dict[str, set[str]]) -> Phase:
-    """Return the phase that waits for the new pods: the old ones answer for a while after their manifests change.
+def containers(start: Start, names: set[str]) -> Phase:
+    """Return the phase that waits for components whose containers were replaced."""
+    run = partial(_await_healthy, start, names, lambda row: True)
+    return Phase("containers", "wait until the new containers are healthy", run, undo=nothing)
+
+
+def pods(start: Start, changes: dict[str, set[str]]) -> Phase:
+    """Return the phase that waits for the kubeadm layout's new pods: the old ones answer for a while.
 
     ``changes`` has the flags that each component gains or loses.
     """
@@ -59,7 +66,7 @@ def _await_healthy(start: Start, names: set[str], is_new: Callable[[Row], bool])
         if deadline.expired:
             break
         start.startup.check_progress()
-    raise ClusterError(f"no new pod of {', '.join(waiting)} is healthy after {deadline}: see mk8s logs {waiting[0]}")
+    raise ClusterError(f"no new {', '.join(waiting)} is healthy after {deadline}: see mk8s logs {waiting[0]}")
 
 
 async def _replace_proxies(start: Start) -> None:
@@ -67,8 +74,8 @@ async def _replace_proxies(start: Start) -> None:
     try:
         async with verify.admin_client(start.startup.home) as client:
             await start.provider.install_addons(client, start.startup.progress)
-            pods = client.resource("v1", "pods")
-            for pod in (await pods.list("kube-system", label_selector="k8s-app=kube-proxy"))["items"]:
-                await pods.delete(pod["metadata"]["name"], "kube-system")
+            resource = client.resource("v1", "pods")
+            for pod in (await resource.list("kube-system", label_selector="k8s-app=kube-proxy"))["items"]:
+                await resource.delete(pod["metadata"]["name"], "kube-system")
     except (ApiError, TransportError) as error:
         raise ClusterError(f"cannot replace the pods of kube-proxy: {error}") from None
