@@ -30,7 +30,7 @@ from minik8s.cluster.planning import joined
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, JoinedSettings, Spec, others
 from minik8s.componentbase import wait
-from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
 _TIMEOUT = 30.0
 
@@ -75,12 +75,19 @@ async def bootstrap_node(home: Home, place: JoinTarget, token: str, certificate_
 
 
 async def renew_worker(home: Home, spec: Spec, place: JoinTarget, token: str) -> None:
-    """Get all of a joined worker's certificates anew with a token, and save where it now reaches the cluster."""
+    """Get all of a joined worker's certificates anew, and save where it now reaches the cluster.
+
+    It asks as itself if it still can, since a token gets no certificate in the name of a Ready node.
+    """
     addresses: Any = {"server": place.server, "first": place.first, "address": _source_address(place.first)}
     spec.settings["joined"].update(addresses)
     kubelet_client, *remaining = joined.plan(spec, home).certificates
     async with _joining(home, spec, token) as client:
-        await csr.request_certificate(client, kubelet_client, home.pki, spec.validity)
+        try:
+            async with _client_as(client, home, kubelet_client.name) as node:
+                await csr.request_certificate(node, kubelet_client, home.pki, spec.validity)
+        except (ApiError, TransportError, ConfigError, OSError):  # expired, damaged, or of the previous CA
+            await csr.request_certificate(client, kubelet_client, home.pki, spec.validity)
         async with _client_as(client, home, kubelet_client.name) as authenticated:
             for request in remaining:
                 await csr.request_certificate(authenticated, request, home.pki, spec.validity)

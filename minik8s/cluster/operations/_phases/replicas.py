@@ -25,6 +25,7 @@ _CONTROLLERS = {
     "replicationcontroller": "v1",
 }
 _POLL_INTERVAL = 0.5
+_QUIET_SECONDS = 10.0
 
 
 def expected(ready: Iterable[Object], stale: Iterable[Object] = ()) -> verify.Baseline:
@@ -68,4 +69,4 @@ async def await_ready(
             deadline.observe(waiting.total())
             if deadline.expired:
                 raise verify.not_ready(sorted(waiting), deadline)
-            progress.update(f"waiting for {min(waiting)}")
+            progress.update(f"waiting for {min(waiting)}", log=deadline.stalled > _QUIET_SECONDS)
