@@ -45,7 +45,9 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
 
         def undo() -> None:
             for node in added():
-                if _evictable(_ask(membership.listed(home, "pods")), node) or _ask(membership.volumes(home, node)):
+                pods = _evictable(_ask(membership.listed(home, "pods")), node)
+                claims = _ask(membership.volumes(home, node))
+                if pods or claims:
                     raise ClusterError(f"{node} has pods or volumes already, and is kept")
                 membership.remove(home, node)
                 _ask(membership.delete_node(home, node))
