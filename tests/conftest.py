@@ -36,8 +36,8 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 # No test writes into the user's image cache, or finds another test's layers there. Tests of the cache name their own.
 os.environ["MK8S_IMAGE_CACHE"] = "off"
-# The machine's nameservers are not the suite's to ask.
-os.environ["MK8S_DOCTOR_DNS"] = "no"
+# The machine's nameservers and proxy are not the suite's to ask.
+os.environ["MK8S_DOCTOR_NETWORK"] = "no"
 #: A run whose tests take more seconds than this in total ends with a list of its slowest files.
 _SUMMARY_THRESHOLD = 120
 

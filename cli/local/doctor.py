@@ -15,7 +15,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless
 from minik8s.cluster.operations.health import lockouts
-from minik8s.cluster.operations.health.status import network_overlaps, status
+from minik8s.cluster.operations.health.status import network_overlaps, status, status_of
 from minik8s.cluster.operations.lifecycle import orphans, up
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
@@ -63,6 +63,8 @@ def main(argv: list[str]) -> int:
         for line in finding.lines():
             print(f"         {line}")
 
+    if system.LINUX and not network.has_default_route():
+        print("note     this machine has no IPv4 default route, so pods and pulls reach only its own networks")
     _print_orphans()
     has_broken_cluster = _check_clusters()
 
@@ -138,8 +140,10 @@ def _check_clusters() -> bool:
             for overlap in network_overlaps(provider):
                 print(f"note     cluster {name}: {overlap}")
             if not problems and provider.is_running():
-                has_broken_cluster |= not _clusterprobe.prove(provider)
-                problems = list(filter(None, [network.outbound_problem(provider.spec)]))
+                if not _clusterprobe.prove(provider):
+                    has_broken_cluster = True
+                    problems = status_of(home).problems
+                problems += filter(None, [network.outbound_problem(provider.spec)])
         except (ClusterError, OSError) as error:
             print(f"note     cluster {name} was not checked: {error}")
             continue

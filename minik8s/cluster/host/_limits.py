@@ -1,4 +1,4 @@
-"""Finds the limit that keeps this process from starting more processes."""
+"""Finds the limits on processes and open files that a cluster would inherit, and the commands that raise them."""
 
 import contextlib
 import resource
@@ -12,6 +12,7 @@ from minik8s.componentbase.linux.privileges import outer_user
 AMPLE = 8192
 #: Other processes start and end between a trial and the count.
 _SLACK = 8
+_USUAL_OPEN_FILES = 256
 
 
 def has_low_ulimit() -> bool:
@@ -29,6 +30,12 @@ def on_processes(room: int) -> tuple[str, str] | None:
                 command = remedies.shown([remedies.Command(("tee", str(file)), ("max",))])
                 return f"{file} is {limit}", f"{command}  # for good: systemd's TasksMax, or Docker's --pids-limit"
     return ulimit(resource.RLIMIT_NPROC, "-u", "nproc") if has_low_ulimit() else None
+
+
+def on_open_files() -> tuple[str, str] | None:
+    """Return the limit on open files and how to raise it, if it is low."""
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return ulimit(resource.RLIMIT_NOFILE, "-n", "nofile") if 0 <= soft < _USUAL_OPEN_FILES else None
 
 
 def ulimit(kind: int, flag: str, name: str) -> tuple[str, str]:

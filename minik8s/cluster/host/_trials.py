@@ -6,10 +6,13 @@ import socket
 import subprocess
 import tempfile
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from minik8s.componentbase.host import programs
-from minik8s.componentbase.linux import cgroups, inotify
+from minik8s.componentbase.linux import cgroups, inotify, syscalls
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
 _IN_DELETE_SELF = 0x400
 #: A container's cgroup is this deep: mk8s/NODE/kubepods/CLASS/POD/CONTAINER.
@@ -25,6 +28,8 @@ _ROOT_QUERY = bytes.fromhex("0100 0001 0000 0000 0000 00 0002 0001")
 _DNS_HEADER = 12
 _DNS_ERRORS = {2: "SERVFAIL", 5: "REFUSED"}
 _DNS_TIMEOUTS = (1.0, 2.0)
+_PROXY_PORTS = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
+_CONNECT_TIMEOUT = 5.0
 
 
 def map_ids(users: tuple[int, int], groups: tuple[int, int]) -> str:
@@ -140,3 +145,22 @@ def query(nameserver: str) -> str:
     except OSError as error:
         return f"cannot be asked ({error.strerror})"
     return "does not answer"
+
+
+def connect_to_proxy(url: str) -> None:
+    """Open a connection to a proxy, and send nothing. Raises OSError."""
+    parts = urlsplit(url)
+    socket.create_connection((parts.hostname, parts.port or _PROXY_PORTS[parts.scheme]), _CONNECT_TIMEOUT).close()
+
+
+def create_network() -> None:
+    """In a new network namespace, create a bridge and a veth pair, and turn forwarding on. Raises OSError."""
+
+    def create() -> None:
+        syscalls.unshare(syscalls.CLONE_NEWNET, action="create a network namespace")
+        with Rtnetlink() as netlink, open("/proc/thread-self/ns/net", "rb") as namespace:
+            netlink.add_veth("host", "node", namespace.fileno(), mtu=1500, master=netlink.add_bridge("trial").index)
+        Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+
+    with ThreadPoolExecutor(1) as thread:  # the namespace ends with the thread
+        thread.submit(create).result()

@@ -6,6 +6,7 @@ are lost, and a fix only if what it saw implies one. Upstream: kubeadm's preflig
 ``up`` waits only for the checks that can refuse a start. It runs the others while the supervisor loads.
 """
 
+import errno
 import os
 import pwd
 import shutil
@@ -35,8 +36,8 @@ _MIN_INODES = 1000
 #: Processes and threads: those without which no cluster starts, and those of one with a few pods.
 _MIN_TASKS = 15
 _USUAL_TASKS = 200
-#: Set to ``no`` to keep ``doctor`` from sending the machine's nameservers a query.
-_DNS_VARIABLE = "MK8S_DOCTOR_DNS"
+#: Set to ``no`` to keep ``doctor`` from contacting the machine's nameservers and proxy.
+_NETWORK_VARIABLE = "MK8S_DOCTOR_NETWORK"
 _UNKNOWN = "none, because the cause is unknown"
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
@@ -133,9 +134,20 @@ def unshare_error() -> str:
     return ""
 
 
+def _unusable_network() -> Finding | None:
+    try:
+        _trials.create_network()
+    except OSError as error:
+        read_only = [path for path in ("/proc", "/proc/sys", "/proc/sys/net") if _has_flag(path, os.ST_RDONLY)]
+        remount = [Command(("mount", "-o", "remount,bind,rw", path)) for path in read_only[:1]]
+        fix = remedies.shown(remount) if remount and error.errno == errno.EROFS else _UNKNOWN
+        return Finding(f"a node's network cannot be set up ({error})", "no node starts", fix, fatal=True)
+    return None
+
+
 def _node_network(host: Host) -> Finding | None:
     if host.spec.bridged:
-        return None
+        return _unusable_network() if host.is_thorough and has_root() else None
     lost = host.spec.limitations + ("; two pods cannot listen on one port" if host.native else "")
     if not host.why_not:
         return Finding("this cluster was created without node networks", lost, _recreation(host.spec.name))
@@ -338,6 +350,27 @@ def process_shortage() -> Finding | None:
     return finding
 
 
+def _open_files(host: Host) -> Finding | None:
+    if not (limit := _limits.on_open_files()):
+        return None
+    condition, fix = limit
+    return Finding(condition, "components may run out of file descriptors", fix, then=_RESTART)
+
+
+def _files_of_root(parent: Path) -> Finding | None:
+    """Find what a command under sudo has left in this user's clusters, and the user cannot write."""
+    for pattern in ("*/*", "*/logs/*", "*/pki/*"):
+        for path in parent.glob(pattern):
+            if not os.path.exists(path) or os.access(path, os.W_OK):
+                continue
+            cluster = parent / path.relative_to(parent).parts[0]
+            if path.lstat().st_uid == 0 and cluster.stat().st_uid == os.geteuid() != 0:
+                # Files of containers' other users keep their owners.
+                fix = remedies.shown([Command(("chown", "-R", "--from=0", str(os.geteuid()), str(cluster)))])
+                return Finding(f"{path} belongs to root", f"cluster {cluster.name} may not start", fix)
+    return None
+
+
 def _home(host: Host) -> Finding | None:
     path = (host.home.path if host.home else homes.root()).absolute()
     directory = next(filter(os.path.isdir, (path, *path.parents)))
@@ -350,7 +383,7 @@ def _home(host: Host) -> Finding | None:
         condition = f"cannot write in {directory} ({error.strerror})"
         return Finding(condition, "no cluster can be stored", f"{elsewhere} in which you can write", fatal=True)
     if not refusal:
-        return None if host.home else _little_room(directory)  # ``up`` finds out by writing
+        return None if host.home else _little_room(directory) or _files_of_root(path)  # ``up`` finds out by writing
     lost = "pods cannot run programs from their volumes"
     containing = diskspace.containing(directory)
     if containing is None or not _has_flag(directory, os.ST_NOEXEC):
@@ -386,6 +419,32 @@ def _firewall(host: Host) -> Finding | None:
     return finding
 
 
+def _may_use_network(host: Host) -> bool:
+    return host.is_thorough and os.environ.get(_NETWORK_VARIABLE) != "no"
+
+
+def _has_proxy(host: Host) -> bool:
+    is_set = any(value for name, value in os.environ.items() if name.upper() in ("HTTPS_PROXY", "ALL_PROXY"))
+    return host.native and is_set and _may_use_network(host)
+
+
+def _proxy(host: Host) -> Finding | None:
+    from minik8s.componentbase.net import httpproxy  # up does not need this import
+
+    lost = "images cannot be pulled through it"
+    try:
+        proxy = httpproxy.proxy_for("https", "any.invalid")
+    except httpproxy.InvalidProxy as error:
+        return Finding(str(error), lost)
+    if proxy is None:  # NO_PROXY covers all hosts
+        return None
+    try:
+        _trials.connect_to_proxy(proxy.url)
+    except (OSError, UnicodeError) as error:
+        return Finding(f"cannot connect to {proxy} ({error})", lost, f"start it, or correct {proxy.variable}")
+    return None
+
+
 def _resolver(host: Host) -> Finding | None:
     lost = "registries and other names outside the cluster do not resolve"
     servers = resolvconf.nameservers(resolvconf.PATH)
@@ -399,8 +458,7 @@ def _resolver(host: Host) -> Finding | None:
         lost = "nodes cannot resolve the names of registries"
         fix = "add an IPv4 nameserver to /etc/resolv.conf"
         return Finding("/etc/resolv.conf names IPv6 servers only", lost, fix, brief=lost)
-    may_query = host.is_thorough and os.environ.get(_DNS_VARIABLE) != "no"
-    return _failing_nameservers(servers) if may_query else None
+    return _failing_nameservers(servers) if _may_use_network(host) else None
 
 
 def _failing_nameservers(servers: list[str]) -> Finding | None:
@@ -467,6 +525,7 @@ class Check(NamedTuple):
 
 CHECKS = (
     Check("processes", lambda host: system.LINUX, _processes, is_required=True),
+    Check("open files", lambda host: system.LINUX, _open_files),
     Check(_USER_NAMESPACES, lambda host: host.native and not has_root(), _user_namespaces, is_required=True),
     Check("node network", lambda host: host.has_nodes, _node_network),
     Check("iptables", lambda host: host.has_nodes and host.spec.bridged, _iptables),
@@ -485,6 +544,7 @@ CHECKS = (
     Check("home", lambda host: host.has_nodes, _home),
     Check("firewall", lambda host: True, _firewall, is_required=True),
     Check("resolver", lambda host: host.has_nodes, _resolver),
+    Check("proxy", _has_proxy, _proxy),
     Check("CEL", lambda host: True, lambda host: _package("cel_expr_python")),
     Check("regular expressions", lambda host: True, lambda host: _package("re2")),
     Check("container engine", lambda host: host.has_nodes and host.spec.runtime != "native", _engine, is_required=True),

@@ -51,7 +51,7 @@ apt() {
 # A nameserver at an address, which answers with a response code. Queries cannot leave this network namespace.
 python=$1
 dns() {
-    export MK8S_DOCTOR_DNS=yes; ip address add $1 dev lo
+    export MK8S_DOCTOR_NETWORK=yes; unset HTTPS_PROXY https_proxy ALL_PROXY all_proxy NO_PROXY no_proxy; ip address add $1 dev lo
     "$python" -Sc "import os, socket
 server = socket.socket(type=socket.SOCK_DGRAM); server.bind(('$1', 53))
 if not os.fork():
@@ -148,6 +148,7 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
         ),
         ("mkdir home; mount -t tmpfs -o size=15m home home", "home", "has little room", "may not start", "free some"),
         ("mkdir home; mount -t tmpfs -o nr_inodes=40 home home", "home", "free inodes", "may not start", "free some"),
+        ("dns 192.0.2.53 0; export HTTPS_PROXY=127.0.0.1:3128", "proxy", "refused", "pulled", "correct HTTPS_PROXY"),
         ("dns 192.0.2.53 5", "resolver", "192.0.2.53 answers REFUSED", "registries", "unknown"),
         (
             "dns 192.0.2.54 0; echo '\nnameserver 192.0.2.54' >>/etc/resolv.conf",
@@ -192,12 +193,19 @@ def test_doctor_names_the_condition_the_loss_and_the_fix(mk8s_on, script, check,
 #: Breaks the host under a running cluster, and runs the fix that ``doctor`` prints.
 UNDER_A_CLUSTER = r"""
 mk8s() { "$python" -m minik8s.cli "$@"; }
+sudo() { "$@"; }
 mk8s up --name shop
-for breakage in 'echo 0 >/proc/sys/net/ipv4/ip_forward' 'iptables -t nat -F'; do
+for breakage in 'echo 0 >/proc/sys/net/ipv4/ip_forward' 'iptables -t nat -F' 'iptables -I FORWARD -j REJECT'; do
     eval "$breakage"
     if mk8s doctor >before; then exit 1; fi
     grep 'pods reach nothing outside' before
     eval "$(sed -n 's/.*pods reach nothing outside; fix: //p' before)"
+done
+for breakage in 'ip address flush dev mk8s0' 'iptables -I INPUT ! -i lo -j REJECT'; do
+    eval "$breakage"
+    if mk8s status --name shop >before 2>&1; then exit 1; fi
+    grep 'fix: ' before
+    eval "$(sed -n 's/.*; fix: //p' before)"
 done
 mk8s doctor
 mk8s down --name shop --purge
@@ -211,6 +219,10 @@ def test_doctor_notices_that_the_host_has_stopped_forwarding_and_its_fix_mends_t
     assert code == 0, said
     assert "net.ipv4.ip_forward has been set to 0" in said
     assert "firewall rules have been removed" in said
+    assert "iptables applies -A FORWARD -j REJECT" in said
+    assert "the bridge mk8s0 is down or has lost" in said
+    assert "the host's firewall keeps the nodes" in said
+    assert "no IPv4 default route" in said
 
 
 #: Runs the first fix that ``doctor`` prints for a check, as printed. The test's shell is root's already.
@@ -235,6 +247,9 @@ sed -n "/^\(warning\|error\) *$check$/,$ s/^ *fix: //p" before | head -n 1 >fix
         ),
         ("nobody; printf other:100000:65536 >/etc/subuid; rm /etc/subgid", "subordinate ids", "| sudo tee -a"),
         ("mkdir -p home; mount -t tmpfs -o noexec home home", "home", "mount -o remount,bind,exec"),
+        ("ulimit -S -n 40", "open files", "8192"),
+        ("mount --bind -o ro /proc/sys /proc/sys", "node network", "remount,bind,rw /proc/sys"),
+        ("nobody; $become mkdir -p $MK8S_HOME/shop; mkdir $MK8S_HOME/shop/logs", "home", "chown -R --from=0"),
         ("ip link set lo down", "firewall", "ip link set lo up"),
         ("iptables -A INPUT -j REJECT", "firewall", "sudo iptables -I INPUT -i lo -j ACCEPT"),
         (
@@ -243,7 +258,19 @@ sed -n "/^\(warning\|error\) *$check$/,$ s/^ *fix: //p" before | head -n 1 >fix
             "mount -o remount,bind,rw /sys/fs/cgroup",
         ),
     ],
-    ids=["iptables", "PATH", "usermod", "no subgid", "noexec", "lo", "firewall", "cgroups"],
+    ids=[
+        "iptables",
+        "PATH",
+        "usermod",
+        "no subgid",
+        "noexec",
+        "files",
+        "sysctls",
+        "owner",
+        "lo",
+        "firewall",
+        "cgroups",
+    ],
 )
 def test_the_fix_as_printed_mends_the_machine(mk8s_on, tmp_path, script, check, fix):
     _, said = mk8s_on(f"{script}; check='{check}'{MEND}", "doctor")

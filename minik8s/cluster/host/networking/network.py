@@ -255,7 +255,11 @@ def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
     """
     if not spec.bridged or spec.rootless or not spec.node_names:
         return ""
-    with configuring():
+    with configuring() as netlink:
+        bridge = netlink.link(spec.bridge)
+        has_address = any(str(address.ip) == spec.host_address for _, address in netlink.addresses())
+        if not (bridge and bridge.up and has_address):
+            return f"the bridge {spec.bridge} is down or has lost {spec.host_address}; fix: mk8s up --name {spec.name}"
         if firewall.connects(spec.host_address, str(NETNS / spec.namespace(spec.node_names[0]))):
             return ""
         if route := diversion(spec, spec.node_address(spec.node_names[0])):
@@ -272,8 +276,29 @@ def outbound_problem(spec: Spec) -> str:
     elif not _has_masquerading(spec):
         cause = "the cluster's firewall rules have been removed"
     else:
-        return ""
+        return _forwarding_denial(spec) if spec.iptables else ""
     return f"{cause}, so pods reach nothing outside; fix: mk8s up --name {spec.name}"
+
+
+def _forwarding_denial(spec: Spec) -> str:
+    """Name a rule or policy of FORWARD that denies all packets before the cluster's chain sees them."""
+    jump = f"FORWARD -j {packetfilter.jumps(spec)['filter']['FORWARD']}"
+    rules = run(["iptables", "-w", "5", "-S", "FORWARD"]).splitlines()
+    denials = ["-A FORWARD -j DROP", "-A FORWARD -j REJECT"]
+    if f"-A {jump}" in rules:
+        rules = rules[: rules.index(f"-A {jump}")]
+        fix = f"sudo iptables -D {jump} && sudo iptables -I {jump}"
+    else:
+        denials.append("-P FORWARD DROP")
+        fix = f"mk8s up --name {spec.name}"
+    denial = next((rule for rule in rules if rule.partition(" --")[0] in denials), "")
+    return denial and f"iptables applies {denial} to the cluster, so pods reach nothing outside; fix: {fix}"
+
+
+def has_default_route() -> bool:
+    """Return whether any table in use, such as a VPN's, has an IPv4 default route."""
+    with RoutePolicy() as policy:
+        return any(map(edge.is_default, policy.routes(4)))
 
 
 def _has_masquerading(spec: Spec) -> bool:

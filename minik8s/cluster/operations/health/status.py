@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import hollow
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import overlaps
+from minik8s.cluster.host.networking import network, overlaps
 from minik8s.cluster.machines import adoption, storepeers
 from minik8s.cluster.operations import _machines, faults
 from minik8s.cluster.operations._phases import journal
@@ -24,6 +24,7 @@ from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import CLONE_VARIABLE
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
+from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 if TYPE_CHECKING:
@@ -87,7 +88,19 @@ def status_of(home: Home) -> Status:
     provider = provider_of(home)
     report = provider.in_network(lambda: asyncio.run(collect(home)))
     report.warnings += network_overlaps(provider)
+    report.problems += _unreachable_host(provider.spec, report)
     return report
+
+
+def _unreachable_host(spec: Spec, report: Status) -> list[str]:
+    """If a kubelet runs and is unhealthy, try whether the host's network is why. Call in the machine's network."""
+    kubelets = [row for row in report.processes if row.name.startswith("kubelet-") and row.pid]
+    if report.partitioned or not has_root() or all(row.health == "ok" for row in kubelets):
+        return []
+    try:
+        return list(filter(None, [network.firewall_error(spec)]))
+    except ClusterError as error:
+        return [str(error)]
 
 
 def network_overlaps(provider: Provider) -> list[str]:
