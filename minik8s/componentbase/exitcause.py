@@ -21,9 +21,9 @@ def describe(error: BaseException) -> str:
     cause: BaseException | None = error
     while cause is not None:
         # The numbers of ssl's and socket's own errors are not the system's.
-        if isinstance(cause, OSError) and type(cause).__module__ == "builtins" and cause.errno in errno.errorcode:
+        if isinstance(cause, OSError) and type(cause).__module__ == "builtins" and cause.errno:
             path = f" path={quote(str(cause.filename), errors='replace')}" if cause.filename else ""
-            return f"{error} errno={errno.errorcode[cause.errno]}{path}"
+            return f"{error} errno={errno.errorcode.get(cause.errno, cause.errno)}{path}"
         cause = cause.__cause__ or cause.__context__
     return str(error)
 
