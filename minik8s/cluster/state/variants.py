@@ -112,25 +112,35 @@ class ExternalStore:
 Store = OwnStore | ExternalStore
 
 
-class Processes:
-    """Every component is a process of the supervisor."""
-
+class _Layout:
     extra_ports: Mapping[str, int] = {}
 
+    def __init__(self, settings: Settings) -> None:
+        #: The configured flags by component, apart by whose files their paths name: this machine's, or a node's.
+        self.host_flags = settings.get("flags", {})
+        self.node_flags: dict[str, list[str]] = {}
 
-class Kubeadm:
+
+class Processes(_Layout):
+    """Every component is a process of the supervisor."""
+
+
+class Kubeadm(_Layout):
     """Nodes have their own files. The supervisor runs the kubelets, and they run the rest in pods."""
 
     extra_ports: Mapping[str, int] = {"etcd-0/client": 2379}
 
+    def __init__(self, settings: Settings) -> None:
+        self.host_flags = {}
+        self.node_flags = settings.get("flags", {})
 
-class Compose:
+
+class Compose(_Layout):
     """Every component is a service of ``docker-compose.yml``."""
 
-    extra_ports: Mapping[str, int] = {}
-
-    def __init__(self, variables: dict[str, str]) -> None:
-        self.variables = variables
+    def __init__(self, settings: Settings) -> None:
+        super().__init__(settings)
+        self.variables = settings["compose"]
 
 
 Layout = Processes | Kubeadm | Compose
@@ -157,5 +167,5 @@ def store_of(settings: Settings, count: int, nodes: list[str]) -> Store:
 
 def layout_of(settings: Settings) -> Layout:
     if "compose" in settings:
-        return Compose(settings["compose"])
-    return Kubeadm() if "layout" in settings else Processes()
+        return Compose(settings)
+    return Kubeadm(settings) if "layout" in settings else Processes(settings)

@@ -10,8 +10,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase, Step
 from minik8s.cluster.operations._rewrites import userfiles
-from minik8s.cluster.planning import flagfiles, kubeadm
-from minik8s.cluster.planning.fullplan import full_plan
+from minik8s.cluster.planning import flagfiles
+from minik8s.cluster.planning.fullplan import components, full_plan
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.planning.plan import flags_of
@@ -20,7 +20,6 @@ from minik8s.cluster.processes import control, flagcheck
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Kubeadm
 
 #: The journal's fact with the settings that last worked. None stands for one that was not set.
 _PREVIOUS = "previous"
@@ -123,10 +122,8 @@ class Change:
 
 def record_versions(spec: Spec) -> set[str]:
     """Record the versions of the flags' files in ``spec``, and return the flags whose files have changed."""
-    if isinstance(spec.layout, Kubeadm):  # the paths are a node's
-        return set()
     known = spec.settings.get("file-versions", {})
-    groups = [*spec.settings.get("flags", {}).values(), flags_of(**spec.store.flags)]
+    groups = [*spec.layout.host_flags.values(), flags_of(**spec.store.flags)]
     arguments = [argument for group in groups for argument in group if flagfiles.is_copied(argument)]
     versions = dict(zip(arguments, map(os.path.basename, flagfiles.pack(arguments)["flags"]), strict=True))
     if versions or known:
@@ -144,11 +141,9 @@ def _update(spec: Spec, values: dict[str, Any]) -> None:
 
 def _components(spec: Spec, home: Home) -> list[Process]:
     """Plan every component as a process of this machine, without the flags that name a node's own files."""
-    if not isinstance(spec.layout, Kubeadm):
-        return full_plan(spec, home).processes
-    for flags in spec.settings.get("flags", {}).values():
+    for flags in spec.layout.node_flags.values():
         flags[:] = [flag for flag in flags if flag.partition("=")[0] not in flagfiles.PATH_FLAGS]
-    return kubeadm.ordinary_plan(spec, home).processes
+    return components(spec, home)
 
 
 def _stop_readers(edited: set[str], home: Home, progress: Progress) -> None:

@@ -15,8 +15,7 @@ from minik8s.componentbase.host import statefile
 
 def _paths(spec: Spec) -> Iterator[tuple[list[str], int, str, Path]]:
     """Yield each flag that names a path on this machine: its list of arguments, its index, its name and the path."""
-    groups = {} if spec.has_kubeadm_layout else spec.settings.get("flags", {})  # there the paths are a node's
-    for arguments in groups.values():
+    for arguments in spec.layout.host_flags.values():
         for index, argument in enumerate(arguments):
             flag, _, value = argument.partition("=")
             if value.startswith("/") and flag in flagfiles.PATH_FLAGS:

@@ -8,8 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.fullplan import full_plan
-from minik8s.cluster.planning.kubeadm import ordinary_plan
+from minik8s.cluster.planning.fullplan import components
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.home import Home
@@ -41,8 +40,7 @@ def preflight(spec: Spec, home: Home) -> None:
             raise ClusterError(_message(name, program, problem))
     # The ports of a new cluster have not been chosen yet.
     ports = defaultdict(int, spec.preferred_ports() | spec.ports)
-    plan_of = ordinary_plan if spec.has_kubeadm_layout else full_plan
-    processes = [process for process in plan_of(replace(spec, ports=ports), home).processes if process.program]
+    processes = [process for process in components(replace(spec, ports=ports), home) if process.program]
     names = {(selection.component_of(process.name), process.program): process.name for process in reversed(processes)}
     for (component, program), name in names.items():
         if not _is_verified(component, program) and (problem := _identity_problem(component, program)):
