@@ -26,12 +26,19 @@ class Creator:
     #: Only a machine that joined has these.
     wireguard: WireGuardSettings | None = None
     joined_through = ""
+    promoter_url = ""
 
     def __init__(self, settings: Settings) -> None:
+        self._settings = settings
         #: Where other control planes reach this machine's store members; empty until one is invited.
         self.store_address = settings.get("store", "")
         #: The host in those members' peer URLs.
         self.peer_host = self.store_address or _LOOPBACK
+
+    def part_from_others(self, *, keeps_address: bool) -> None:
+        """Drop the settings that tie a restored control plane to the saved cluster's store."""
+        if not keeps_address:
+            del self._settings["store"]
 
 
 class Standalone(Creator):
@@ -69,18 +76,23 @@ class Joined:
         """The client URL of the store member that added this machine's; empty if there is none."""
         return self.settings.get("store", "")
 
+    def part_from_others(self, *, keeps_address: bool) -> None:
+        self.settings.pop("store", None)
+
 
 class Worker(Joined):
     """It runs a kubelet and a proxy, and has no keys but theirs."""
+
+    promoter_url = ""
 
 
 class JoinedControlPlane(Joined):
     """It also runs a control plane, with the same authority as the origin's."""
 
     @property
-    def is_promoted(self) -> bool:
-        """Whether it has no learner in the store."""
-        return "votes" in self.settings
+    def promoter_url(self) -> str:
+        """The client URL of the member that can promote or remove this machine's learner; empty without a learner."""
+        return "" if "votes" in self.settings else self.settings["store"]
 
 
 Role = Standalone | Origin | Worker | JoinedControlPlane

@@ -4,9 +4,14 @@ from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.start import Start
 from minik8s.cluster.operations.nodes import joining
+from minik8s.cluster.providers.interface import Provider, Startup
 
 
 class JoinedStart(Start):
+    def __init__(self, provider: Provider, startup: Startup, *, catches_up: bool) -> None:
+        super().__init__(provider, startup)
+        self._catches_up = catches_up
+
     def preflight(self) -> None:
         """``join`` has checked this machine."""
 
@@ -19,7 +24,8 @@ class JoinedStart(Start):
 
     def _wait(self) -> None:
         startup = self.startup
-        joining.await_launched(startup.home, startup.spec, startup.progress, startup.options.timeout or STALL_TIMEOUT)
+        timeout = startup.options.timeout or STALL_TIMEOUT
+        joining.await_launched(startup.home, startup.spec, startup.progress, timeout, catches_up=self._catches_up)
         Journal(startup.home, "join", "").finish()  # an interrupted join lacked only this start
 
     def _recover(self, error: BaseException) -> str:

@@ -104,7 +104,7 @@ def start_of(provider: Provider, startup: Startup) -> Start:
         case Joined():
             from minik8s.cluster.operations._phases.joinedstart import JoinedStart
 
-            return JoinedStart(provider, startup)
+            return JoinedStart(provider, startup, catches_up=not startup.spec.is_worker)
         case Origin():
             from minik8s.cluster.operations.nodes import rejoin
 

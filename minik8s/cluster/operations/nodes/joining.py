@@ -195,8 +195,12 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
 
 
 def _starting(home: Home, options: JoinOptions, progress: Progress) -> Phase:
-    description = "start the node, and wait until it is Ready and its processes are healthy"
-    return Phase("start", description, lambda: start(home, Spec.load(home), progress, options.timeout))
+    def run() -> None:
+        spec = Spec.load(home)
+        launch(home, spec, progress)
+        await_launched(home, spec, progress, options.timeout, catches_up=bool(options.certificate_key))
+
+    return Phase("start", "start the node, and wait until it is Ready and its processes are healthy", run)
 
 
 def _resolve_server(argument: str) -> tuple[str, str]:
@@ -222,17 +226,20 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
     With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
     """
     launch(home, spec, progress, adopt_running=adopt_running)
-    await_launched(home, spec, progress, timeout, adopt_running=adopt_running)
+    await_launched(
+        home, spec, progress, timeout, catches_up=machine.is_control_plane(spec), adopt_running=adopt_running
+    )
 
 
-def await_launched(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_running: bool = False) -> None:
-    """Bring a control plane in line with the others, and wait until this host's node is Ready."""
+def await_launched(
+    home: Home, spec: Spec, progress: Progress, timeout: float, *, catches_up: bool, adopt_running: bool = False
+) -> None:
+    """Promote a learner or, if it ``catches_up``, adopt the store's settings. Wait until this host's node is Ready."""
     [node] = spec.node_names
-    match spec.role:
-        case JoinedControlPlane(is_promoted=False):
-            _promote_member(home, spec, progress)
-        case JoinedControlPlane() if not adopt_running:
-            settingssync.catch_up(spec, home)
+    if promoter_url := spec.role.promoter_url:
+        _promote_member(home, spec, promoter_url, progress)
+    elif catches_up and not adopt_running:
+        settingssync.catch_up(spec, home)
     asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
     if not adopt_running:  # an upgrade may be the fix for unhealthy processes
         asyncio.run(_await_processes(home, spec, timeout))
@@ -265,10 +272,9 @@ def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
     control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
 
 
-def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
-    settings = spec.settings["joined"]
-    voters = asyncio.run(store.promote(home, settings["store"], joined.peer_url(spec)))
-    settings["votes"] = True
+def _promote_member(home: Home, spec: Spec, promoter_url: str, progress: Progress) -> None:
+    voters = asyncio.run(store.promote(home, promoter_url, joined.peer_url(spec)))
+    spec.settings["joined"]["votes"] = True
     spec.save(home)
     progress.done(f"the store has {voters} members")
     if voters == 2:
@@ -312,7 +318,7 @@ async def leave_store(home: Home) -> None:
         [node] = spec.node_names
         # A learner cannot serve this request, so use the member that added it.
         client_port = spec.port(f"etcd-{node}/client")
-        store_url = f"https://127.0.0.1:{client_port}" if spec.is_promoted else spec.settings["joined"]["store"]
+        store_url = spec.role.promoter_url or f"https://127.0.0.1:{client_port}"
         try:
             await store.remove(home, store_url, node, joined.peer_url(spec))
         except (ApiError, TransportError) as error:

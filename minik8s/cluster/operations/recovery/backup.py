@@ -31,7 +31,7 @@ from minik8s.cluster.operations._rewrites import localize, userfiles
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.operations.nodes import rejoin
 from minik8s.cluster.operations.recovery import _archive, _livestore, datadirs, repair, restored
-from minik8s.cluster.planning import apibalancer, flagfiles, machine
+from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state import disk, failure, origin, selection
@@ -358,29 +358,27 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
 
 def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progress: Progress) -> dict[str, bytes | None]:
     """Prepare a control plane that was one of several to be the only one. Return the changes to its stored objects."""
-    if not spec.admits_control_planes:
+    address = spec.role.store_address
+    if not address:
         return {}
     values = datadirs.read(staged, staged.path / _STORE).values
     # An earlier release's backup names the other control planes only in its objects.
     servers = {key.removeprefix(_API_SERVERS) for key in values if key.startswith(_API_SERVERS)}
-    guessed = [f"https://{address}:2379" for address in sorted(servers - {machine.address(spec), spec.host_address})]
+    guessed = [f"https://{server}:2379" for server in sorted(servers - {address, spec.host_address})]
     others = storepeers.load(staged).others or guessed
     storepeers.save(staged, storepeers.Record(others))
     apibalancer.servers_file(staged).unlink(missing_ok=True)
     if others:
         progress.note("the restored store has only this machine's members: up refuses while another control plane runs")
     changes = localize.without_other_planes(values, spec, staged)
-    address = machine.address(spec)
     is_elsewhere = not rejoin.is_local(address)
     if is_elsewhere:
         statefile.write(rejoin.saved_address_file(staged), address.encode())
         changes[sharedsettings.KEY] = None  # a new CA could not decrypt it; the host agent stores this machine's copy
         progress.note(f"to take the saved machine's place, give this one the address {address} before up")
         progress.note("otherwise up makes it a separate cluster, with new CAs")
-    if spec.host_is_node:
-        spec.settings["joined"].pop("store", None)
-    elif is_elsewhere:
-        del spec.settings["store"]
+    spec.role.part_from_others(keeps_address=not is_elsewhere)
+    if not spec.role.store_address:
         return changes  # `up` relocates a store that has only local members
     return {**localize.changes(values, spec, home, former, keys_in=staged), **changes}
 
