@@ -2,6 +2,7 @@
 
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.deadline import STALL_TIMEOUT
+from minik8s.cluster.operations._phases.runner import Step
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
@@ -12,13 +13,12 @@ def stop(home: Home, progress: Progress) -> None:
     down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
 
 
-def start(home: Home, progress: Progress) -> None:
-    """Resume this machine's part of a cluster, as ``mk8s up`` does."""
+def starter(home: Home, spec: Spec, progress: Progress) -> Step:
+    """Choose the step that resumes this machine's part of a cluster, as ``mk8s up`` does."""
     from minik8s.cluster.operations.lifecycle import up
     from minik8s.cluster.operations.nodes import joining  # slow, and a restore needs them only after a failure
 
-    spec = Spec.load(home)
     if spec.host_is_node:
-        joining.start(home, spec, progress, STALL_TIMEOUT)
-    else:
-        remote_access.kubeconfig(home, up.up(up.UpOptions(home.name, parent=home.path.parent), progress).spec)
+        return lambda: joining.start(home, Spec.load(home), progress, STALL_TIMEOUT)
+    options = up.UpOptions(home.name, parent=home.path.parent)
+    return lambda: remote_access.kubeconfig(home, up.up(options, progress).spec)

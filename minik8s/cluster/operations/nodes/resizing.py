@@ -34,14 +34,11 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
             return [node for node in provider_of(home).spec.node_names if node not in before]
 
         new = added()  # by an earlier attempt
+        is_clone = not home.exists()
+        resume = provider.start_containers if is_clone else lifecycle.starter(home, provider.spec, progress)
 
         def start() -> None:
-            if not new:
-                new.append(up.add_node(home, progress))
-            elif home.exists():
-                lifecycle.start(home, progress)
-            else:  # a clone's cluster
-                provider.start_containers()
+            new.append(up.add_node(home, progress))
 
         def undo() -> None:
             for node in added():
@@ -53,7 +50,7 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
                 _ask(membership.delete_node(home, node))
 
         description = "start one more node, and wait until it is Ready"
-        phases = [Phase("add", description, start, check=provider.require_resizable, undo=undo)]
+        phases = [Phase("add", description, resume if new else start, check=provider.require_resizable, undo=undo)]
         runner.run(phases, journal, progress, dry_run=dry_run)
         return [] if dry_run else new
 

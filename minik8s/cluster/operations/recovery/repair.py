@@ -7,7 +7,7 @@ cluster is running. The previous data is kept in the cluster's ``replaced`` dire
 import asyncio
 import contextlib
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -518,17 +518,23 @@ def take_snapshot(home: Home) -> snapshots.Snapshot:
 
 def stored_values(home: Home, spec: Spec) -> Mapping[str, bytes]:
     """Read what the store of a running or stopped cluster holds. Raises StoreUnavailable for an external etcd."""
+    return store_reader(home, spec)()
+
+
+def store_reader(home: Home, spec: Spec) -> Callable[[], Mapping[str, bytes]]:
+    """Choose how :func:`stored_values` reads this cluster's store."""
 
     async def read_external() -> snapshots.Snapshot:
         async with sharedsettings.store_client(spec, home, await sharedsettings.answering_url(spec, home)) as client:
             return await snapshots.take(client)
 
-    if spec.has_external_etcd:
-        return asyncio.run(read_external())
-    if answering_member(home, spec):
-        return take_snapshot(home)
-    contents = examine(home, spec).newest()
-    return contents.values if contents else {}
+    def read_own() -> Mapping[str, bytes]:
+        if answering_member(home, spec):
+            return take_snapshot(home)
+        contents = examine(home, spec).newest()
+        return contents.values if contents else {}
+
+    return (lambda: asyncio.run(read_external())) if spec.has_external_etcd else read_own
 
 
 def _for_this_cluster(saved: snapshots.Snapshot, spec: Spec, home: Home) -> snapshots.Snapshot:

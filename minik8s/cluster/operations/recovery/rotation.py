@@ -75,7 +75,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             restart = [
                 Phase("stop", _STOP, partial(lifecycle.stop, home, progress)),
                 *_key_phases(home, spec, progress),
-                Phase("start", _START, partial(lifecycle.start, home, progress)),
+                Phase("start", _START, lifecycle.starter(home, spec, progress)),
             ]
     if spec.role.store_address or storepeers.load(home).others:
         restart.insert(0, _parting_phase(home, spec))
@@ -95,17 +95,18 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
 
 def _key_phases(home: Home, spec: Spec, progress: Progress) -> list[Phase]:
     """Return the phases for a stopped cluster. No join token is left by the time that there is a new key."""
+    read = repair.store_reader(home, spec)
     write = partial(_write_external if spec.has_external_etcd else _write_local, home, spec)
 
     def require_store() -> None:
         datadirs.finish_rebuild(home)
-        repair.stored_values(home, spec)
+        read()
 
     def revoke() -> None:
-        write(dict.fromkeys(keyobjects.join_credentials(repair.stored_values(home, spec))))
+        write(dict.fromkeys(keyobjects.join_credentials(read())))
 
     def derive() -> None:
-        if copy := write(keyobjects.DerivedObjects(repair.stored_values(home, spec), spec, home).changes()):
+        if copy := write(keyobjects.DerivedObjects(read(), spec, home).changes()):
             shutil.rmtree(copy.parent)  # the one from the revocation has the same, and more
 
     return [
