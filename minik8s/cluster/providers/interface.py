@@ -199,6 +199,11 @@ class Components(Handle):
 class Nodes(Handle):
     """Enters and removes nodes. :meth:`Lifecycle.starting` adds them."""
 
+    @property
+    def shares_host_network(self) -> bool:
+        """Whether the nodes and their pods lack networks of their own."""
+        return False
+
     @abstractmethod
     def require_resizable(self) -> None:
         """Raise ClusterError unless the cluster runs, and its nodes are managed from here."""

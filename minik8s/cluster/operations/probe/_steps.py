@@ -58,22 +58,20 @@ def _node_names(servers: Iterable[Server]) -> str:
     return ", ".join(dict.fromkeys(server.node_name for server in servers))
 
 
-def _shares_host_network(spec: Spec) -> bool:
-    return not (spec.bridged or spec.host_is_node or spec.uses_compose)
-
-
-def _may_lack_users(spec: Spec) -> bool:
+def _may_lack_users(session: Session) -> bool:
     """Return whether containers may have no user but root, as when a plain user has no subordinate ids."""
-    return spec.rootless or (_shares_host_network(spec) and not has_root())
+    return session.spec.rootless or (session.provider.shares_host_network and not has_root())
 
 
 # -- the API, and pods --
 
 
+async def _skip_write(session: Session) -> str:
+    raise Skipped("a worker's credentials may not create pods; run mk8s doctor on a control plane")
+
+
 async def _write(session: Session) -> str:
-    if session.spec.is_worker:
-        raise Skipped("a worker's credentials may not create pods; run mk8s doctor on a control plane")
-    await session.create_namespace(needs_root=_may_lack_users(session.spec))
+    await session.create_namespace(needs_root=_may_lack_users(session))
 
     async def has_account() -> None:
         if not (await session.api("serviceaccounts").list(session.namespace))["items"]:
@@ -114,7 +112,7 @@ async def _schedule(session: Session) -> str:
         session.servers.append(Server(f"probe-{number}", node, first_port + 2 * number, meta.new_uid()))
 
     first, *others = session.servers
-    session.user = None if _may_lack_users(session.spec) else _objects.NOBODY
+    session.user = None if _may_lack_users(session) else _objects.NOBODY
     try:
         await session.create(_objects.server_pod(first, session.user))
     except Skipped:
@@ -154,7 +152,7 @@ async def _require_phase(session: Session, name: str, node: str, wanted: str) ->
 
 
 async def _volume(session: Session) -> str:
-    if session.spec.runtime == "native" and _shares_host_network(session.spec) and not has_root():
+    if session.spec.runtime == "native" and session.provider.shares_host_network and not has_root():
         raise Skipped("without user namespaces, pods have no volumes")
     classes = (await session.api("storageclasses", "storage.k8s.io/v1").list())["items"]
     if not (default := default_storage_class(classes)):
@@ -213,8 +211,8 @@ def _seen(output: Output) -> str:
 # -- names --
 
 
-def _require_dns(spec: Spec) -> None:
-    if _shares_host_network(spec) or not spec.has_addon("dns"):
+def _require_dns(session: Session) -> None:
+    if session.provider.shares_host_network or not session.spec.has_addon("dns"):
         raise Skipped("this cluster has no DNS of its own")
 
 
@@ -228,7 +226,7 @@ def _listed(addresses: Iterable[str]) -> str:
 
 
 async def _cluster_names(session: Session) -> str:
-    _require_dns(session.spec)
+    _require_dns(session)
     service = await session.create(_objects.service("name", session.servers[0]))
     address = service["spec"]["clusterIP"]
 
@@ -291,7 +289,7 @@ async def _pod_address(session: Session, server: Server) -> str:
 
 async def _service(session: Session) -> str:
     _require_servers(session)
-    if _shares_host_network(session.spec) and not has_root():
+    if session.provider.shares_host_network and not has_root():
         raise Skipped("ClusterIPs do not answer in this cluster")
     first, second, *_ = session.servers
     services = {each.name: await session.create(_objects.service(each.name, each)) for each in (first, second)}
@@ -322,8 +320,6 @@ async def _admit_own_traffic(session: Session) -> None:
 def _published_address(spec: Spec) -> str:
     if selection.CLONE_VARIABLE in os.environ or selection.TOOLBOX_VARIABLE in os.environ:
         raise Skipped("ports are published on your machine, and this is a container; run mk8s doctor there")
-    if spec.uses_compose:
-        return "127.0.0.1"
     if not spec.node_names:
         raise Skipped("this machine runs no node")
     return machine.view(spec).reached_at(spec.node_names[0])
@@ -356,7 +352,7 @@ async def _published_port(session: Session) -> str:
 
 
 async def _policy(session: Session) -> str:
-    if _shares_host_network(session.spec) or session.spec.iptables_limitations:
+    if session.provider.shares_host_network or session.spec.iptables_limitations:
         raise Skipped("this cluster does not enforce NetworkPolicies")
     if session.spec.has_own_cni:
         raise Skipped("your network plugin decides whether NetworkPolicies are enforced")
@@ -399,3 +395,4 @@ STEPS = (
     Step("published port", _published_port, needs="logs"),
     Step("NetworkPolicy", _policy, needs="Service"),
 )
+WORKER_STEPS = (Step("write", _skip_write), *STEPS[1:])

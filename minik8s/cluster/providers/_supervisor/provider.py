@@ -136,6 +136,10 @@ class SupervisedProvider(Provider):
 
     # -- Nodes --
 
+    @property
+    def shares_host_network(self) -> bool:
+        return not (self.spec.bridged or self.spec.host_is_node)
+
     def require_resizable(self) -> None:
         if self.spec.host_is_node:
             raise ClusterError("a machine that joined has one node: to add another, join another machine")
