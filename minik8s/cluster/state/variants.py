@@ -6,9 +6,12 @@ phases, a plan or a provider, and pass the variant or its data on. To change a c
 These are plain classes because every command imports them, and a dataclass is compiled at import.
 """
 
+import os
 from collections.abc import Mapping
+from ipaddress import ip_network
 from typing import Any
 
+from minik8s.cluster import ClusterError
 from minik8s.cluster.state.settings import JoinedSettings, Settings, WireGuardSettings
 
 #: The process through which everything on one of several machines reaches the API, at any control plane.
@@ -132,6 +135,19 @@ class _Layout:
         self.host_flags = settings.get("flags", {})
         self.node_flags: dict[str, list[str]] = {}
 
+    def networks(self) -> dict[str, str]:
+        """Describe the layout's own ranges, by CIDR."""
+        return {}
+
+    def default_service_cidr(self) -> str | None:
+        return None
+
+    def check_service_cidr(self, cidr: str) -> None:
+        """Raise ClusterError if the layout cannot use an IPv4 range."""
+
+    def set_service_cidr(self, cidr: str) -> None:
+        """Pass the range to components that do not get it from the spec."""
+
 
 class Processes(_Layout):
     """Every component is a process of the supervisor."""
@@ -153,6 +169,19 @@ class Compose(_Layout):
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
         self.variables = settings["compose"]
+
+    def networks(self) -> dict[str, str]:
+        return {f"{self.variables['MK8S_SUBNET_PREFIX']}.0/24": "the containers' network"}
+
+    def default_service_cidr(self) -> str | None:
+        return os.environ.get("MK8S_SERVICE_CIDR") or None
+
+    def check_service_cidr(self, cidr: str) -> None:
+        if ip_network(cidr).prefixlen > 24:
+            raise ClusterError(f"--provider compose needs a Service range of at least a /24, not {cidr}")
+
+    def set_service_cidr(self, cidr: str) -> None:
+        self.variables["MK8S_SERVICE_CIDR"] = cidr
 
 
 Layout = Processes | Kubeadm | Compose

@@ -1,7 +1,6 @@
 """Gives a new cluster its Service ranges. They are fixed from then on, because every Service has an address in them."""
 
 import contextlib
-import os
 import re
 from ipaddress import ip_network
 
@@ -20,7 +19,6 @@ _CANDIDATES = {
     4: (SERVICE_CIDR, "10.112.0.0/16", "172.16.0.0/16", "100.96.0.0/16"),
     6: (SERVICE_CIDR6, "fd00:10:112::/112", "fd96:10:96::/112"),
 }
-_COMPOSE_VARIABLE = "MK8S_SERVICE_CIDR"
 _STORED_KEY = "/registry/servicecidrs/kubernetes"
 #: Finds the ranges in JSON, and in the protobuf of upstream's API server.
 _STORED_RANGE = re.compile(rb"\d+\.\d+\.\d+\.\d+/\d\d|[0-9a-f]{1,4}:[0-9a-f:]+/1[0-2]\d")
@@ -42,9 +40,7 @@ def choose(spec: Spec, home: Home, options: UpOptions, progress: Progress) -> No
         _set(spec, stored)
         require_unchanged(spec, options)
         return
-    text = options.service_cidr
-    if text is None and spec.uses_compose:
-        text = os.environ.get(_COMPOSE_VARIABLE) or None
+    text = spec.layout.default_service_cidr() if options.service_cidr is None else options.service_cidr
     ranges = _requested(spec, text)
     for version in spec.families:
         if version not in ranges:
@@ -61,8 +57,8 @@ def _requested(spec: Spec, text: str | None) -> dict[int, str]:
         raise ClusterError(f"--service-cidr {text}: {error}") from None
     if 6 in ranges and not spec.dual:
         raise ClusterError(f"the Service range {ranges[6]} needs networking.ipFamily: dual in the cluster file")
-    if spec.uses_compose and ranges and ip_network(ranges[4]).prefixlen > 24:
-        raise ClusterError(f"--provider compose needs a Service range of at least a /24, not {ranges[4]}")
+    if 4 in ranges:
+        spec.layout.check_service_cidr(ranges[4])
     return ranges
 
 
@@ -70,8 +66,7 @@ def _set(spec: Spec, ranges: dict[int, str]) -> None:
     spec.settings["service-subnet"] = ranges[4]
     if 6 in ranges:
         spec.settings["service-subnet6"] = ranges[6]
-    if spec.uses_compose:
-        spec.settings["compose"][_COMPOSE_VARIABLE] = ranges[4]
+    spec.layout.set_service_cidr(ranges[4])
 
 
 def _in_store(home: Home) -> dict[int, str]:
@@ -110,9 +105,7 @@ def _own_user(cidr: str, spec: Spec, options: UpOptions) -> str:
         ranges[options.subnet] = "--subnet"
     if spec.has_custom_pod_subnet or not spec.bridged:
         ranges[spec.cluster_cidr] = "the pod range"
-    if spec.uses_compose:
-        ranges[f"{spec.settings['compose']['MK8S_SUBNET_PREFIX']}.0/24"] = "the containers' network"
-    for other, name in ranges.items():
+    for other, name in (ranges | spec.layout.networks()).items():
         with contextlib.suppress(ValueError):  # a malformed --subnet gets an error of its own
             if ip_network(other).overlaps(ip_network(cidr)):
                 return f"{name} {other}"
