@@ -3,7 +3,7 @@
 from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.start import Start
-from minik8s.cluster.operations.nodes import joining
+from minik8s.cluster.operations.nodes import joining, rejoin
 from minik8s.cluster.providers.interface import Provider, Startup
 
 
@@ -11,6 +11,7 @@ class JoinedStart(Start):
     def __init__(self, provider: Provider, startup: Startup, *, catches_up: bool) -> None:
         super().__init__(provider, startup)
         self._catches_up = catches_up
+        self._prepare = rejoin.preparation_of(startup.spec)
 
     def preflight(self) -> None:
         """``join`` has checked this machine."""
@@ -19,7 +20,8 @@ class JoinedStart(Start):
         startup = self.startup
         if startup.spec != startup.stored:
             startup.spec.save(startup.home)
-        joining.launch(startup.home, startup.spec, startup.progress, adopt_running=startup.options.adopt_running)
+        adopt_running = startup.options.adopt_running
+        joining.launch(startup.home, startup.spec, startup.progress, self._prepare, adopt_running=adopt_running)
         startup.launched = True
 
     def _wait(self) -> None:

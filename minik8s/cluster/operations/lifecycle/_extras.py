@@ -108,5 +108,7 @@ def start_of(provider: Provider, startup: Startup) -> Start:
         case Origin():
             from minik8s.cluster.operations.nodes import rejoin
 
-            return Start(provider, startup, partial(rejoin.returning, startup.home, startup.spec, startup.progress))
+            prepare = rejoin.preparation_of(startup.spec)
+            returning = partial(rejoin.returning, startup.home, startup.spec, startup.progress, prepare)
+            return Start(provider, startup, returning)
     return Start(provider, startup)

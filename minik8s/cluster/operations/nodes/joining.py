@@ -195,9 +195,11 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
 
 
 def _starting(home: Home, options: JoinOptions, progress: Progress) -> Phase:
+    prepare = rejoin.prepare_joined if options.certificate_key else rejoin.prepare_worker
+
     def run() -> None:
         spec = Spec.load(home)
-        launch(home, spec, progress)
+        launch(home, spec, progress, prepare)
         await_launched(home, spec, progress, options.timeout, catches_up=bool(options.certificate_key))
 
     return Phase("start", "start the node, and wait until it is Ready and its processes are healthy", run)
@@ -225,7 +227,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
 
     With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
     """
-    launch(home, spec, progress, adopt_running=adopt_running)
+    launch(home, spec, progress, rejoin.preparation_of(spec), adopt_running=adopt_running)
     await_launched(
         home, spec, progress, timeout, catches_up=machine.is_control_plane(spec), adopt_running=adopt_running
     )
@@ -247,7 +249,14 @@ def await_launched(
     progress.done(f"node {node} is Ready")
 
 
-def launch(home: Home, spec: Spec, progress: Progress, *, adopt_running: bool = False) -> None:
+def launch(
+    home: Home,
+    spec: Spec,
+    progress: Progress,
+    prepare: rejoin.Preparation | None = None,
+    *,
+    adopt_running: bool = False,
+) -> None:
     """Start this host's missing processes, and wait for nothing."""
     relocation.claim(home, spec, progress)
     inventory.record_location(home)
@@ -256,7 +265,7 @@ def launch(home: Home, spec: Spec, progress: Progress, *, adopt_running: bool = 
         spec.ports[API_BALANCER] = ports.choose(API_BALANCER_PORT, spec.ports.values())
         spec.save(home)
     joinedhost.repair_credentials(spec, home)
-    with rejoin.returning(home, spec, progress):
+    with rejoin.returning(home, spec, progress, prepare):
         _launch(home, spec, adopt_running=adopt_running)
 
 

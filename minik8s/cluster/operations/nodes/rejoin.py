@@ -8,7 +8,7 @@ import datetime
 import shutil
 import socket
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -25,15 +25,31 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
+Preparation = Callable[[Home, Spec, Progress], object]
+
+
+def preparation_of(spec: Spec) -> Preparation:
+    """Choose how this machine checks its credentials and its address."""
+    if not spec.host_is_node:
+        return lambda home, spec, progress: _adopt(spec, progress, _move_origin)
+    return prepare_joined if machine.is_control_plane(spec) else prepare_worker
+
+
+def prepare_joined(home: Home, spec: Spec, progress: Progress) -> None:
+    if _adopt(spec, progress, _move_joined):
+        spec.save(home)
+
+
+def prepare_worker(home: Home, spec: Spec, progress: Progress) -> None:
+    _require_valid_certificate(home, spec)
+    prepare_joined(home, spec, progress)
+
 
 @contextlib.contextmanager
-def returning(home: Home, spec: Spec, progress: Progress) -> Iterator[None]:
+def returning(home: Home, spec: Spec, progress: Progress, prepare: Preparation | None = None) -> Iterator[None]:
     """Surround the start of this machine's processes. Changes ``spec``, or raises ClusterError if they must not run."""
     datadirs.finish_rebuild(home)
-    if not machine.is_control_plane(spec):
-        _require_valid_certificate(home, spec)
-    if adopt_address(spec, progress) and spec.host_is_node:
-        spec.save(home)
+    (prepare or preparation_of(spec))(home, spec, progress)
     learners = asyncio.run(_announce(home, spec, progress))
     if (marker := saved_address_file(home)).exists():
         if not is_local(address := marker.read_text()):
@@ -103,25 +119,34 @@ def is_local(address: str) -> bool:
 
 def adopt_address(spec: Spec, progress: Progress) -> bool:
     """Put this machine's address into ``spec`` if it no longer has the one there. Return whether that changed it."""
+    return _adopt(spec, progress, _move_joined if spec.host_is_node else _move_origin)
+
+
+def _adopt(spec: Spec, progress: Progress, move: Callable[[Spec, str, Progress], None]) -> bool:
     old = machine.address(spec)
     if not old or is_local(old):
         return False
+    move(spec, old, progress)
+    if (new := machine.address(spec)) != old:
+        progress.done(f"this machine's address changed from {old} to {new}")
+    return new != old
+
+
+def _move_joined(spec: Spec, old: str, progress: Progress) -> None:
+    spec.settings["joined"]["address"] = _source_address(spec.settings["joined"]["first"])
+
+
+def _move_origin(spec: Spec, old: str, progress: Progress) -> None:
+    """An address from --listen may be a router's or a load balancer's, so it is not dropped unasked."""
     settings = spec.settings
-    if spec.host_is_node:
-        new = _source_address(settings["joined"]["first"])
-        settings["joined"]["address"] = new
-    else:  # an address from --listen may be a router's or a load balancer's, so it is not dropped unasked
-        new = next((host for host in settings.get("hosts", ()) if ipv4(host) and is_local(host)), "")
-        if not new and spec.has_store_address and "gateway" not in iproute.route_to(old):
-            new = _source_address(old)
-            settings["hosts"] = [new, *(host for host in settings.get("hosts", ()) if host != old)]
-        if not new:
-            progress.note(f"{old} is not this machine's address; if that changed: mk8s up --listen ADDRESS")
-        if not new or not spec.has_store_address:
-            return False
+    new = next((host for host in settings.get("hosts", ()) if ipv4(host) and is_local(host)), "")
+    if not new and spec.has_store_address and "gateway" not in iproute.route_to(old):
+        new = _source_address(old)
+        settings["hosts"] = [new, *(host for host in settings.get("hosts", ()) if host != old)]
+    if not new:
+        progress.note(f"{old} is not this machine's address; if that changed: mk8s up --listen ADDRESS")
+    elif spec.has_store_address:
         settings["store"] = new
-    progress.done(f"this machine's address changed from {old} to {new}")
-    return True
 
 
 def _source_address(destination: str) -> str:
