@@ -76,10 +76,12 @@ def sharing(start: Start, journal: Journal) -> Extras:
             return Extras()
     from minik8s.cluster.operations.nodes import settingssync
 
+    store_settings = settingssync.publisher(spec, home, progress, confirm=startup.options.sets_flags)
+
     def publish() -> None:
         journal.facts.clear()  # once others may have the new settings, no repetition must go back to the old
         journal.begin("publish")
-        settingssync.publish(spec, home, progress, confirm=startup.options.sets_flags)
+        store_settings()
 
     adopt = partial(settingssync.catch_up, spec, home)
     catch_up = Phase("catch-up", "adopt the settings that changed on other machines", adopt, undo=nothing)

@@ -97,7 +97,7 @@ def _follow_ups(spec: Spec, home: Home, progress: Progress) -> Iterator[Phase]:
         yield Phase("boot-unit", "make the boot unit run this version", lambda: progress.done(boot.enable(home)))
     if isinstance(spec.role, Origin | JoinedControlPlane):  # an earlier release shared too many files
         description = "give the other machines the settings in this version's form"
-        yield Phase("publish", description, lambda: settingssync.publish(Spec.load(home), home, progress))
+        yield Phase("publish", description, lambda: settingssync.share(Spec.load(home), home, progress))
 
 
 def _verification(spec: Spec, journal: Journal, progress: Progress) -> Iterator[Phase]:

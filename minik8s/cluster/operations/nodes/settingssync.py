@@ -7,6 +7,7 @@ machine works. In an external etcd, the stored settings also say which cluster o
 import asyncio
 import contextlib
 import socket
+from collections.abc import Callable
 from urllib.parse import urlsplit
 
 from minik8s.cluster import ClusterError
@@ -64,9 +65,18 @@ def publish(spec: Spec, home: Home, progress: Progress, *, confirm: bool = False
 
     With ``confirm``, wait even if nothing changed. Raises ClusterError if a running machine does not adopt them.
     """
+    publisher(spec, home, progress, confirm=confirm)()
+
+
+def publisher(spec: Spec, home: Home, progress: Progress, *, confirm: bool = False) -> Callable[[], None]:
+    """Choose what :func:`publish` does for this machine's role."""
     if isinstance(spec.role, Standalone):
-        _claim_external_etcd(spec, home)
-        return
+        return lambda: _claim_external_etcd(spec, home)
+    return lambda: share(spec, home, progress, confirm=confirm)
+
+
+def share(spec: Spec, home: Home, progress: Progress, *, confirm: bool = False) -> None:
+    """Publish the settings of a cluster that admits other machines."""
     edited = sharedsettings.edits(spec)
     is_first_sync = not spec.has_synced_settings
     if not (edited or confirm or is_first_sync):
