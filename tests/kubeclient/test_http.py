@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from minik8s.componentbase.world import World, enter
-from minik8s.kubeclient._connection import _FRESH_SECONDS
+from minik8s.kubeclient._connection import FRESH_SECONDS
 from minik8s.kubeclient.http import _MAX_CONNECTING_STREAMS, HttpClient
 from minik8s.kubeclient.wire import ConnectError, ConnectionBroken, ReadTimeout, Response, TransportError
 from tests.kubeclient.scripted import OK, Script, Server, saying
@@ -282,7 +282,7 @@ async def test_request_is_not_sent_on_a_connection_closed_while_the_loop_was_bus
     async with serving(saying(OK)) as (client, server):
         if connection == "kept":
             await get(client)
-            await asyncio.sleep(2 * _FRESH_SECONDS)
+            await asyncio.sleep(2 * FRESH_SECONDS)
             hang_up()
         assert (await client.request("POST", "/", content=b"once", timeout=30)).content == b"ok"
     assert [body for _, body in server.requests if body] == [b"once"]
