@@ -57,7 +57,7 @@ class EphemeralVolumeController(BaseController):
                 try:
                     await self._ensure_claim(pod, volume)
                 except Exception as error:
-                    message = f"ephemeral volume {volume['name']}: {error or type(error).__name__}"
+                    message = f"ephemeral volume {volume['name']}: {str(error) or type(error).__name__}"
                     self.events.event(pod, "Warning", "FailedBinding", message)
                     raise
 

@@ -196,7 +196,7 @@ class NamespaceController(BaseController):
             items = (await api.list(namespace))["items"]
         except (ApiError, TransportError) as error:
             if not (isinstance(error, ApiError) and error.code in (404, 405)):
-                remains.errors.append(f"{name}: {error or type(error).__name__}")
+                remains.errors.append(f"{name}: {str(error) or type(error).__name__}")
             return
         if items:
             remains.resources[name] += len(items)

@@ -111,7 +111,7 @@ class ResourceClaimController(BaseController):
                 try:
                     claim_names[entry["name"]] = await self._ensure_claim(pod, entry["name"], template)
                 except Exception as error:
-                    message = f"PodResourceClaim {entry['name']}: {error or type(error).__name__}"
+                    message = f"PodResourceClaim {entry['name']}: {str(error) or type(error).__name__}"
                     self.events.event(pod, "Warning", "FailedResourceClaimCreation", message)
                     raise
         reported = {s["name"]: s.get("resourceClaimName") for s in pod["status"].get("resourceClaimStatuses") or ()}

@@ -164,7 +164,7 @@ class DeviceReservation:
             for pending in self._pending:
                 await self._write(pending)
         except (ApiError, TransportError) as error:
-            raise NotBound(f"{error or type(error).__name__}") from None
+            raise NotBound(str(error) or type(error).__name__) from None
         finally:
             for key, _ in self._allocations():
                 self._devices.assumed.pop(key, None)
@@ -209,7 +209,7 @@ async def deallocate(devices: Devices, claim: Object) -> None:
         devices.record_write(await devices.api.update_status({**claim, "status": status}))
         log.info("deallocated claim %s: it made its pod unschedulable", meta.key(claim))
     except (ApiError, TransportError) as error:
-        log.info("failed to deallocate claim %s: %s", meta.key(claim), error or type(error).__name__)
+        log.info("failed to deallocate claim %s: %s", meta.key(claim), str(error) or type(error).__name__)
 
 
 def _revision(obj: Object) -> int:

@@ -102,7 +102,7 @@ class Reservation:
             written = await self._write()
             await self.storage.until_bound(keys, lambda: all(self._is_bound(key, written.get(key, 0)) for key in keys))
         except (ApiError, TransportError) as error:
-            raise VolumesNotBound(f"binding volumes: {error or type(error).__name__}") from None
+            raise VolumesNotBound(f"binding volumes: {str(error) or type(error).__name__}") from None
         finally:
             for key in keys:
                 self.storage.assumed.pop(key, None)

@@ -72,6 +72,8 @@ def layout_violations(source: str, folder: str) -> Iterator[tuple[int, str]]:
                 yield node.lineno, "write one assignment a line"
             case ast.IfExp() if sum(isinstance(inner, ast.IfExp) for inner in ast.walk(node)) > 1:
                 yield node.lineno, "replace the nested conditional expression with if statements"
+            case ast.BoolOp(values=[ast.Name(), ast.Attribute(value=ast.Call(), attr="__name__")]):
+                yield node.lineno, "an exception is always true: test str() of it"
             case ast.Import() | ast.ImportFrom() if folder.partition("/")[0] not in MAY_IMPORT_PRIVATE_NAMES:
                 if imports_foreign_private_name(node, folder):
                     yield node.lineno, "this is private: use a plain name, in a module that you may import"
@@ -103,6 +105,7 @@ def test_programs_are_run_in_one_way():
     [
         ("a, b = 1, 2", 1),
         ("a = b = 1", 1),
+        ("error or type(error).__name__", 1),
         ("a, b = (1, 2) if c else (3, 4)", 1),
         ("a = 1 if b else f(2 if c else 3)", 1),
         ("#" * (MAX_COLUMNS + 1), 1),

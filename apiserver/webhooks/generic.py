@@ -52,7 +52,7 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
                 if len(body) > MAX_RESPONSE_BYTES:
                     raise WebhookError(f"{method} {quote(url)}: the response is longer than {MAX_RESPONSE_BYTES} bytes")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
-        raise WebhookError(f"{method} {quote(url)}: {error or type(error).__name__}") from None
+        raise WebhookError(f"{method} {quote(url)}: {str(error) or type(error).__name__}") from None
     if not response.is_success:
         raise WebhookError(f"{method} {quote(url)}: status {response.status_code}")
     return bytes(body)

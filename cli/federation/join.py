@@ -146,7 +146,9 @@ class _MemberErrors:
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
         if isinstance(error, TransportError):
-            raise CliError(f"{self._member} cannot be reached: {error or type(error).__name__} (is it up?)") from None
+            raise CliError(
+                f"{self._member} cannot be reached: {str(error) or type(error).__name__} (is it up?)"
+            ) from None
         if isinstance(error, ApiError):
             hint = "; joining needs an administrator's credentials there" if error.code in (401, 403) else ""
             raise CliError(f"{self._member}: {escaped(error.message)}{hint}") from None

@@ -87,7 +87,7 @@ class GarbageCollector(BaseController):
                     self._stop_stale_monitors(resources)
                     await self._start_monitors(resources, group)
                 except (ApiError, TransportError) as error:
-                    log.info("discovery: %s", error or type(error).__name__)
+                    log.info("discovery: %s", str(error) or type(error).__name__)
 
     async def _wait_for_rediscovery(self) -> None:
         """Wait until discovery should be refreshed: periodically, or soon after a CRD changes."""

@@ -109,7 +109,7 @@ class MetricsClient:
         try:
             return await self._client.json("GET", path, params=params)
         except (ApiError, TransportError, ValueError) as error:
-            raise MetricsUnavailable(f"{error_prefix}: {error or type(error).__name__}") from None
+            raise MetricsUnavailable(f"{error_prefix}: {str(error) or type(error).__name__}") from None
 
 
 def _segment(name: str) -> str:

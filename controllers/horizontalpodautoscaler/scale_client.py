@@ -32,7 +32,7 @@ class ScaleClient:
             try:
                 self._resources = await served(self._client)
             except (ApiError, TransportError) as error:
-                raise NoTarget(f"discovery failed: {error or type(error).__name__}") from None
+                raise NoTarget(f"discovery failed: {str(error) or type(error).__name__}") from None
             matching = self._find(group, kind)
         if not matching:
             raise NoTarget(f'no matches for kind "{kind}" in group "{group}"')

@@ -46,5 +46,5 @@ async def _fetch_peer_hash(member: Member, urls: list[str], revision: int) -> An
         try:
             return await member.transport.call_url(url, "hash", revision)
         except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
-            log.warning("cannot compare keys with %s: %s", url, error or type(error).__name__)
+            log.warning("cannot compare keys with %s: %s", url, str(error) or type(error).__name__)
     return None

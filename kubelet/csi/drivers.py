@@ -112,4 +112,4 @@ class RegistrationHandler:
             if patch := csinode.node_removal_patch(self._node(), name):
                 await self._nodes.patch(self._node()["metadata"]["name"], {"metadata": patch})
         except (ApiError, TransportError) as error:
-            log.warning("CSINode: %s", error or type(error).__name__)
+            log.warning("CSINode: %s", str(error) or type(error).__name__)

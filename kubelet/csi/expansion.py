@@ -58,7 +58,7 @@ class VolumeExpander:
             if volumes.needs_expansion(claim):
                 await self._grow(pod, claim)
         except (ApiError, TransportError) as error:
-            log.info("claim %s: %s", name, error or type(error).__name__)
+            log.info("claim %s: %s", name, str(error) or type(error).__name__)
 
     async def _grow(self, pod: v1.Pod, claim: Object) -> None:
         """Expand the file system once the volume has the claim's size, and update the claim's status."""

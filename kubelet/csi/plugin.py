@@ -83,7 +83,7 @@ class CSIPlugin:
             await self._client.resource("storage.k8s.io/v1", "csinodes").create(csinode.empty(self._node()))
         except (ApiError, TransportError) as error:  # the first driver's registration retries it
             if not (isinstance(error, ApiError) and error.already_exists):
-                log.warning("CSINode: %s", error or type(error).__name__)
+                log.warning("CSINode: %s", str(error) or type(error).__name__)
 
     def node_changed(self) -> None:
         if not self._idle:

@@ -204,7 +204,7 @@ class CsiVolumes:
         except (ApiError, TransportError) as error:
             if isinstance(error, ApiError) and error.not_found:
                 return None
-            raise VolumeError(f"error getting CSIDriver {driver}: {error or type(error).__name__}") from None
+            raise VolumeError(f"error getting CSIDriver {driver}: {str(error) or type(error).__name__}") from None
 
     async def _secret(self, reference: tuple[str, str] | None) -> dict[str, str]:
         """Return the decoded data of the Secret ``(namespace, name)``, or nothing for None. Raises VolumeError."""
@@ -216,7 +216,7 @@ class CsiVolumes:
             return {key: b64decode(value).decode() for key, value in (secret.get("data") or {}).items()}
         except (ApiError, TransportError, ValueError) as error:
             text = f"failed to find the secret {name} in the namespace {namespace}"
-            raise VolumeError(f"{text} with error: {error or type(error).__name__}") from None
+            raise VolumeError(f"{text} with error: {str(error) or type(error).__name__}") from None
 
     async def _tokens_for(self, pod: v1.Pod, csi_driver: Object | None) -> dict[str, Object]:
         """Return the service account tokens that the CSIDriver requests, by audience."""
@@ -225,7 +225,7 @@ class CsiVolumes:
             try:
                 await self._tokens.ensure(pod, source)
             except (ApiError, TransportError) as error:
-                raise VolumeError(f"failed to fetch token: {error or type(error).__name__}") from None
+                raise VolumeError(f"failed to fetch token: {str(error) or type(error).__name__}") from None
             expires = meta.format_time(self._tokens.expires(pod, source))
             token = {"token": self._tokens.get(pod, source), "expirationTimestamp": expires}
             tokens[source.get("audience") or ""] = token

@@ -111,7 +111,7 @@ class PreparedClaims:
         try:
             claim = await self._api.get(name, meta.namespace(pod))
         except (ApiError, TransportError) as error:
-            raise DeviceFailure(f"fetch ResourceClaim {name}: {error or type(error).__name__}") from None
+            raise DeviceFailure(f"fetch ResourceClaim {name}: {str(error) or type(error).__name__}") from None
         if from_template and (problem := resourceclaims.not_for_pod(pod, claim)):
             raise DeviceFailure(problem)
         if not resourceclaims.is_reserved_for(pod, claim):

@@ -123,7 +123,7 @@ class EvictionManager:
                 await self.synchronize(workers)
                 await self._collect_images_if_due(started)
             except (RuntimeServiceError, OSError) as error:  # includes TimeoutError
-                log.warning("cannot measure pod resource usage: %s", error or type(error).__name__)
+                log.warning("cannot measure pod resource usage: %s", str(error) or type(error).__name__)
             elapsed = current_world().monotonic() - started
             await asyncio.sleep(max(self._options.housekeeping_interval, _PAUSE_FACTOR * elapsed))
 

@@ -27,7 +27,7 @@ class RuntimeClasses:
         try:
             handler = (await self._api.get(name)).get("handler", "")
         except (ApiError, TransportError) as error:
-            raise RuntimeServiceError(f"failed to get sandbox runtime: {error or type(error).__name__}") from None
+            raise RuntimeServiceError(f"failed to get sandbox runtime: {str(error) or type(error).__name__}") from None
         if not self._supports(handler):
             raise RuntimeServiceError(f'no runtime for "{handler}" is configured')
 

@@ -73,12 +73,12 @@ class PluginManager:
                     info._replace(endpoint=info.endpoint or str(socket))
                 )
             except (PluginError, ApiError, TransportError, OSError) as error:
-                await plugin.notify_status(f"{error or type(error).__name__}")
+                await plugin.notify_status(str(error) or type(error).__name__)
                 raise
             self._sockets[socket] = identity, info.type, info.name
             await plugin.notify_status()
         except (PluginError, ApiError, TransportError, OSError) as error:
-            log.warning("plugin %s: %s", socket.name, error or type(error).__name__)
+            log.warning("plugin %s: %s", socket.name, str(error) or type(error).__name__)
             return False
         finally:
             await plugin.close()

@@ -195,7 +195,10 @@ class PodWorker:
             except (SandboxFailure, VolumeFailure, RuntimeServiceError, ApiError, TransportError) as error:
                 delay = self._retry_delay()
                 log.info(
-                    "pod %s: %s; retrying in %.1f s", spec.full_name(self.pod), error or type(error).__name__, delay
+                    "pod %s: %s; retrying in %.1f s",
+                    spec.full_name(self.pod),
+                    str(error) or type(error).__name__,
+                    delay,
                 )
             except Exception:
                 delay = self._retry_delay()

@@ -66,7 +66,7 @@ class AuthFilter:
                     return
             except (ApiError, TransportError) as error:
                 attributes = f"user={user.name}, verb={verb}, resource=nodes, subresource={subresource}"
-                log.error("authorization error (%s): %s", attributes, error or type(error).__name__)
+                log.error("authorization error (%s): %s", attributes, str(error) or type(error).__name__)
                 raise Denied(500, f"Authorization error ({attributes})") from None
         listed = " ".join(candidates)
         raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{listed}])\n")

@@ -120,7 +120,7 @@ class PodCertificateManager:
             if _needs_request(projection):
                 projection.pending = await self._request(pod, source)
         except (ApiError, TransportError, VolumeError) as error:
-            problem = f"while creating PodCertificateRequest: {error or type(error).__name__}"
+            problem = f"while creating PodCertificateRequest: {str(error) or type(error).__name__}"
             if projection.issued is None:
                 raise VolumeError(problem) from None
             log.warning("certificate of pod %s not renewed: %s", key_of(pod), problem)

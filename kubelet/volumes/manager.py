@@ -242,7 +242,7 @@ class VolumeManager:
         except ApiError as error:
             raise VolumeError(f"failed to fetch token: {error}") from None
         except TransportError as error:
-            raise VolumeError(f"failed to fetch token: {error or type(error).__name__}") from None
+            raise VolumeError(f"failed to fetch token: {str(error) or type(error).__name__}") from None
 
     # --- for containers -----------------------------------------------------------------------------------------
 

@@ -94,7 +94,7 @@ class ClaimVolumes:
         try:
             persistent_volume = await self._volume_of(pod, volume, claim)
         except (ApiError, TransportError) as error:
-            raise ClaimError(f"error processing PVC {claim_key}: {error or type(error).__name__}") from None
+            raise ClaimError(f"error processing PVC {claim_key}: {str(error) or type(error).__name__}") from None
         except ClaimError as error:
             raise ClaimError(f"error processing PVC {claim_key}: {error}") from None
         spec = persistent_volume["spec"]

@@ -61,7 +61,7 @@ class DelegatingAuthenticator:
         try:
             response = await client.resource("authentication.k8s.io/v1", "tokenreviews").create(review)
         except (ApiError, TransportError) as error:
-            log.error("unable to authenticate the request: %s", error or type(error).__name__)
+            log.error("unable to authenticate the request: %s", str(error) or type(error).__name__)
             return None
         reviewed = None
         status = response.get("status") or {}

@@ -152,7 +152,7 @@ class EventRecorder:
                 if not error.namespace_terminating:
                     log.info("event %s not recorded: %s", event["reason"], error)
             except TransportError as error:
-                log.info("event %s not recorded: %s", event["reason"], error or type(error).__name__)
+                log.info("event %s not recorded: %s", event["reason"], str(error) or type(error).__name__)
 
     async def _next(self) -> tuple[Object, tuple[str, ...]]:
         """Wait for an event. Meanwhile let the records of earlier ones expire."""

@@ -68,7 +68,7 @@ class _Uploader:
                 await self._client.request("POST", SPANS_PATH, body=body)
         except Exception as error:
             # Tracing was switched off, this identity may not upload, or the server is gone. The next event tries anew.
-            log.info("spans not uploaded: %s", error or type(error).__name__)
+            log.info("spans not uploaded: %s", str(error) or type(error).__name__)
             self.closed = True
             self._waiting = []
         finally:

@@ -31,7 +31,7 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
             if isinstance(error, ApiError) and error.code < 500 and error.code != 429:
                 raise
             if current_world().monotonic() > deadline:
-                raise ScenarioError(f"no success in {timeout:g}s: {error or type(error).__name__}") from None
+                raise ScenarioError(f"no success in {timeout:g}s: {str(error) or type(error).__name__}") from None
         await asyncio.sleep(next(delays))
 
 

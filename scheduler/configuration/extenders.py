@@ -242,7 +242,7 @@ class HTTPExtender:
         except TimeoutError:
             raise ExtenderError(f"{error_prefix}: no answer within {self.settings.httpTimeout:g} s") from None
         except (ApiError, TransportError, ValueError) as error:
-            raise ExtenderError(f"{error_prefix}: {error or type(error).__name__}") from None
+            raise ExtenderError(f"{error_prefix}: {str(error) or type(error).__name__}") from None
 
 
 def _read_file(file: Path | None) -> bytes:

@@ -185,7 +185,7 @@ async def _renew(home: Home) -> None:
             await renew_certificates(home, datetime.datetime.now(datetime.UTC))
             is_current = await joinedhost.adopt_renewed_authority(Spec.load(home), home)
         except (ClusterError, ApiError, TransportError) as error:
-            log.error("certificates are not renewed: %s", error or type(error).__name__)
+            log.error("certificates are not renewed: %s", str(error) or type(error).__name__)
             is_current = False
         if is_current:
             delays = _RENEW_RETRY.delays()

@@ -102,7 +102,7 @@ async def _joining(home: Home, spec: Spec, token: str) -> AsyncIterator[Client]:
         async with Client(config, user_agent="mk8s-join") as client:
             yield client
     except (ApiError, TransportError) as error:
-        raise ClusterError(f"{server} did not accept this machine: {error or type(error).__name__}") from None
+        raise ClusterError(f"{server} did not accept this machine: {str(error) or type(error).__name__}") from None
     joinedhost.write_kubeconfigs(spec, home)
     spec.save(home)
 

@@ -89,7 +89,7 @@ class GatewayController:
                 try:
                     await self._sync()
                 except (ApiError, TransportError) as error:
-                    log.info("gateways: %s", error or type(error).__name__)
+                    log.info("gateways: %s", str(error) or type(error).__name__)
                     asyncio.get_running_loop().call_later(_RETRY_SECONDS, self._changed.set)
                 except Exception:  # Ingresses are served all the same
                     log.exception("gateways: sync failed")

@@ -331,7 +331,9 @@ async def leave_store(home: Home) -> None:
         try:
             await store.remove(home, store_url, node, joined.peer_url(spec))
         except (ApiError, TransportError) as error:
-            raise ClusterError(f"cannot remove this machine's store member: {error or type(error).__name__}") from None
+            raise ClusterError(
+                f"cannot remove this machine's store member: {str(error) or type(error).__name__}"
+            ) from None
 
 
 async def check_reachable(home: Home) -> None:
@@ -353,6 +355,6 @@ async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
             await client.resource("v1", "nodes").patch(node, {"metadata": {"annotations": annotations}})
     except (ApiError, TransportError) as error:
         raise ClusterError(
-            f"cannot tell the cluster that {node} leaves ({error or type(error).__name__}): "
+            f"cannot tell the cluster that {node} leaves ({str(error) or type(error).__name__}): "
             f"run mk8s node remove {node} on a control plane"
         ) from None
