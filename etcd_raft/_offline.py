@@ -68,7 +68,7 @@ def main(argv: list[str]) -> int:
                 _build(opened.state, Path(target[0]), json.load(sys.stdin))
     except Exception as error:  # damaged data can fail anywhere, in any way
         print(str(error) or type(error).__name__, file=sys.stderr)
-        return 1 if _is_disk_error(error) else DAMAGED
+        return 1 if _is_disk_error(error) or isinstance(error, MemoryError) else DAMAGED
     return 0
 
 
