@@ -21,7 +21,10 @@ def configure(mounts: Mapping[str, str], root_dir: Path | None) -> None:
 
 
 def mounted(name: str | Path) -> Path | None:
-    """Return the machine's path for the node's path ``name``, if a mount has such a file."""
+    """Return the machine's path for the node's path ``name``, if a mount has such a file.
+
+    A path in the kubelet's root directory on the machine counts as the same path in ``/var/lib/kubelet``.
+    """
     path = Path(name)
     if _root_dir is not None and path.is_relative_to(_root_dir):
         path = _ROOT / path.relative_to(_root_dir)
@@ -48,7 +51,7 @@ def files(directory: str | Path) -> dict[str, Path]:
     """Return all files of a directory of the node by name, in order. Raises OSError, also if it is missing."""
     source = find(directory)
     entries = mounted_files(directory)
-    if source.is_dir() or not entries:
+    if source.is_dir() or not entries:  # a missing directory raises, unless mounts put files into it
         entries = {file.name: file for file in source.iterdir()} | entries
     return dict(sorted(entries.items()))
 

@@ -21,7 +21,8 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
         arguments: dict[str, Any] = {name: shape[name] for name in ("etcd", "apiservers") if name in shape}
         arguments["nodes"] = shape.get("nodes", 1) + shape.get("hollow_nodes", 0)
         key = repr(sorted(arguments.items()))
-        if key not in started:  # the tests share it, so only the same selection repeats a run
+        if key not in started:
+            # All tests share this cluster, so the command that reproduces a failure must select the same tests.
             started[key] = start_cluster(request.config, arguments, list(request.config.invocation_params.args))
         return started[key]
 

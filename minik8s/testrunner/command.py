@@ -95,7 +95,7 @@ def main(argv: list[str]) -> int:
 
     os.chdir(ROOT)
     if options.checks:
-        with contextlib.suppress(PermissionError):  # root installed them, and the checks do not read them
+        with contextlib.suppress(PermissionError):  # only editors need the re-exports, and root may own them
             checkout.reexport()
         processes = _Processes()
         passed = [_passes(processes, name, command) for name, command in (*CHECKS, BESIDE_THE_TESTS)]
@@ -189,7 +189,7 @@ def _run_tests(processes: _Processes, command: list[str]) -> int:
         address = f"{stack.enter_context(tempfile.TemporaryDirectory(prefix='mk8s-test-', dir='/tmp'))}/engine"
         requests = stack.enter_context(socket.create_server(address, family=socket.AF_UNIX))
         requests.settimeout(0.1)
-        # Rewriting the tests' assertions takes half a minute: what one process has made, the next ones read.
+        # Rewriting the tests' assertions takes half a minute: let the workers share the bytecode.
         pytest = processes.start(command, ROOT, PYTHONDONTWRITEBYTECODE="", MK8S_TEST_ENGINE_SOCKET=address)
         provided = False
         while pytest.poll() is None:

@@ -54,12 +54,14 @@ def message(spec: dict[str, Any], line: bytes, *, is_root: bool) -> str:
 def wanted_users(passwd: list[list[str]], line: str, command: str) -> list[tuple[str, int]]:
     """Return the name and uid of the accounts to which a container may have tried to change.
 
-    The best evidence counts: the error ``line`` names the account, as in ``switching to "postgres"`` or
-    ``chown("/var/cache", 101)``; the image added it to its base, and the line or the ``command`` mentions it; the image
-    added it.
+    The result is the first of these that has any account other than root:
+
+    1. those that the error ``line`` names, as in ``switching to "postgres"`` or ``chown("/var/cache", 101)``;
+    2. those that the image added after ``nobody``, if the line or the ``command`` mentions them;
+    3. all that it added.
     """
     accounts = [(row[0], int(row[2])) for row in passwd if len(row) > 2 and row[2].isdecimal() and int(row[2])]
-    call = line.partition("(os error")[0]
+    call = line.partition("(os error")[0]  # what follows is an errno, not a uid
     quoted = [(name, uid) for name, uid in accounts if f'switching to "{name}"' in line]
     numbered = [(name, uid) for name, uid in accounts if f"({uid})" in call or f", {uid})" in call]
     names = [name for name, _ in accounts]

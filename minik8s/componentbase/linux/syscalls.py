@@ -2,7 +2,7 @@
 
 CPython wraps a call only if the headers it was compiled against declare it. conda's and uv's builds target old C
 libraries, so they lack these although the running kernel (5.3 or newer) has them. Use this module instead of ``os``,
-``signal`` and ``fcntl``: each function uses the interpreter's wrapper if there is one, and ctypes otherwise. Errors
+``signal`` and ``fcntl``: most functions use the interpreter's wrapper if there is one, and ctypes otherwise. Errors
 are the same OSError subclasses either way. Where a function takes an ``action``, an error's text begins with it.
 
 The native runtime's shims cannot import minik8s, so they have their own :mod:`kubelet.cri.shim.syscalls`.

@@ -1,4 +1,4 @@
-"""The program that runs the kubelet's init script among a node's files. Its argument is the node's namespace."""
+"""The program that runs the kubelet's init script in a node's mount namespace. Its argument names that namespace."""
 
 import os
 import sys
@@ -10,15 +10,18 @@ from minik8s.componentbase.host import imagecache, programs
 
 
 def _enter(namespace: str) -> dict[str, str]:
-    """Enter a node's files. Return the variables that give its kubelet the image cache, if the node has it mounted."""
+    """Trim the image cache if it is over its limit, then enter the node's mount namespace.
+
+    Return the variables that give the kubelet that cache, if its path leads to the same directory in there.
+    """
     cache = imagecache.usable()
-    on_machine = cache and cache.stat()
+    stat_outside = cache and cache.stat()
     if cache and (cache / imagecache.OVER_LIMIT).exists():
         programs.run_attached(
             [sys.executable, "-P", "-m", "minik8s.kubelet.cri.native.imagestore.cachecommand", "trim"]
         )
     filesystem.enter(namespace)
-    is_mounted = cache and on_machine and cache.is_dir() and os.path.samestat(on_machine, cache.stat())
+    is_mounted = cache and stat_outside and cache.is_dir() and os.path.samestat(stat_outside, cache.stat())
     return {imagecache.VARIABLE: str(cache) if is_mounted else imagecache.OFF, imagecache.ON_NODE_VARIABLE: "1"}
 
 
