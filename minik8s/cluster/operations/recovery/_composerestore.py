@@ -1,12 +1,14 @@
 """Restores a backup into the volumes of a Compose project."""
 
 import os
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations._phases import serviceranges
+from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import localize
 from minik8s.cluster.operations.lifecycle.down import take_down
 from minik8s.cluster.operations.recovery import datadirs
@@ -26,8 +28,8 @@ from minik8s.componentbase.host import programs
 _KEEP_ADMIN = "MK8S_KEEP_ADMIN"
 
 
-def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> None:
-    """Make sure that the project has containers and volumes for a cluster of this ``shape``, and restore into them."""
+def phases(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> list[Phase]:
+    """Return the phases that give the project containers and volumes of this ``shape``, and restore into them."""
     nodes = shape["nodes"]
     if not set(nodes) <= {f"node-{number + 1}" for number in range(MAX_NODES)}:
         raise ClusterError(f"{file} is damaged: no Compose cluster has the nodes {nodes}")
@@ -41,37 +43,43 @@ def restore(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *
     if not isinstance(provider, ComposeProvider):
         raise ClusterError(f"cluster {home.name} does not run under Compose, as the saved one did: use another --name")
     project = provider.project
-    try:
-        if not existing:
-            serviceranges.choose(provider.spec, home, options, progress)
+
+    def create() -> None:
+        try:
             provider.provision(options, progress)
+        finally:
+            ports.release()
+
+    def restore() -> None:
+        spec = provider.spec
         if not project.containers():
             if not existing or nodes != ["node-1", "node-2"]:
                 provider.set_nodes(nodes)
             project.compose("create")
-            provider = registry.provider_of(home)
-        if missing := sorted(set(nodes) - set(provider.spec.node_names)):
+            spec = registry.provider_of(home).spec
+        if missing := sorted(set(nodes) - set(spec.node_names)):
             raise ClusterError(
                 f"the backup has {' and '.join(missing)}: run mk8s node add first, or use another --name"
             )
-        if service_cidr != provider.spec.service_cidr:
+        if service_cidr != spec.service_cidr:
             raise ClusterError(
                 f"the backup has the Service range {service_cidr}, and cluster {home.name} has "
-                f"{provider.spec.service_cidr}: use another --name, or a new clone with "
+                f"{spec.service_cidr}: use another --name, or a new clone with "
                 f"MK8S_SERVICE_CIDR={service_cidr} in its .env"
             )
         command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
         keep = ["env", f"{_KEEP_ADMIN}=1"] if project.is_inside else []
-        if toolbox.run(project, provider.spec, [*keep, *command], source=file):
+        if toolbox.run(project, spec, [*keep, *command], source=file):
             raise ClusterError(f"cluster {home.name} was not restored")
-    except BaseException:
-        if not existing:
-            take_down(home, Progress(quiet=True), purge=True)
-        raise
-    finally:
-        ports.release()
-    if project.is_inside:
-        progress.note("this container still has the previous keys: first run docker compose stop")
+        if project.is_inside:
+            progress.note("this container still has the previous keys: first run docker compose stop")
+
+    in_toolbox = Phase("toolbox", "restore into the volumes of a Compose project", restore, changes_cluster=False)
+    if existing:
+        return [in_toolbox]
+    serviceranges.choose(provider.spec, home, options, progress)
+    purge = partial(take_down, home, Progress(quiet=True), purge=True)
+    return [Phase("project", "create the Compose project", create, undo=purge, changes_cluster=False), in_toolbox]
 
 
 # -- beside the data --

@@ -247,10 +247,9 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
         from minik8s.cluster.operations.recovery import _composerestore
 
         if selection.TOOLBOX_VARIABLE not in os.environ:  # the phases below run in there, and recover there
-            in_toolbox = partial(_composerestore.restore, file, shape, home, progress, replace=replace)
             return [
-                Phase("toolbox", "restore into the volumes of a Compose project", in_toolbox, changes_cluster=False),
-                restored.verify_later(partial(_record_from_file, file, home)),
+                *_composerestore.phases(file, shape, home, progress, replace=replace),
+                restored.verify_later(partial(_record_from_file, file, home, progress)),
             ]
         has_data = _composerestore.has_data()
         swap = [Phase("move-in", "fill the volumes", partial(_composerestore.move_in, staged, home, progress))]
@@ -284,9 +283,10 @@ def _record(staged: Home) -> None:
     restored.record(datadirs.read(staged, member.directory).values, Spec.load(staged), staged)
 
 
-def _record_from_file(file: Path, home: Home) -> None:
+def _record_from_file(file: Path, home: Home, progress: Progress) -> None:
     """Record the workloads of a backup that was restored into volumes. No ``up`` starts a clone's cluster."""
     if not home.exists():
+        progress.note(restored.NOT_VERIFIED)
         return
     with _reading(file) as (archive, _, _), tempfile.NamedTemporaryFile(prefix=".store.", dir=home.path) as copy:
         copy.writelines(archive.extractfile(next(entry for entry in archive if entry.name == _STORE)) or ())

@@ -9,6 +9,7 @@ import contextlib
 import shlex
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 import orjson
@@ -30,7 +31,7 @@ from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state import disk, failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Processes
+from minik8s.cluster.state.variants import Compose, Processes
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, TransportError
 
@@ -466,6 +467,9 @@ def restore_snapshot(
         offline = Phase("rebuild", "rebuild the store with the snapshot's objects", rebuild, check=source)
         if provider_of(home).is_running():
             verification = restored.verify_now(wanted, spec, home, progress)
+        elif isinstance(spec.layout, Compose):  # a record would go with the container in which this runs
+            say = partial(progress.note, restored.NOT_VERIFIED)
+            verification = Phase("advise", "say how to verify the workloads", say, changes_cluster=False)
         else:
             verification = restored.verify_later(lambda: restored.record(wanted, spec, home))
         phases = [live if member else offline, *([] if keys else [verification])]
@@ -563,7 +567,7 @@ def _member_of_shared_store(home: Home, spec: Spec) -> str:
 
 def _refuse_remote_members(home: Home, spec: Spec, contents: Contents | None) -> None:
     knows_others = contents is not None and len(contents.peers) > len(store_members(home))
-    if (spec.admits_control_planes and knows_others) or (contents is None and storepeers.load(home).others):
+    if (spec.role.store_address and knows_others) or (contents is None and storepeers.load(home).others):
         problem = "this store has members on other machines, and rebuilding it would cut them off"
         raise ClusterError("\n".join([problem, *_remote_advice(home), storepeers.reset_advice(home)]))
 

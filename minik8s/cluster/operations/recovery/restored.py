@@ -19,6 +19,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
+NOT_VERIFIED = "the restored workloads are not verified: once the cluster has started, run mk8s why"
 _PODS = "/registry/pods/"
 _NODE_LEASES = "/registry/leases/kube-node-lease/"
 _STOPPED_CODES = (0, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
