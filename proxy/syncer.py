@@ -121,6 +121,7 @@ class BaseProxier(ABC, Generic[Rules]):
 
     async def sync(self) -> None:
         full = self._full
+        self._full = False  # now, so that a request during the write is not lost
         started = current_world().monotonic()
         pending = self._pending_since
         changed = self._tracker.services() | set(self._by_service) if full else set()
@@ -132,10 +133,10 @@ class BaseProxier(ABC, Generic[Rules]):
                     span.summary = "all Services" if full else ", ".join(sorted(changed))
                 ids = await self._write(changed, full=full)
         except BaseException:
+            self._full |= full
             self._pending_since = pending or started
             raise
         if full:
-            self._full = False
             self._last_full_sync = started
         self.synced = True
         metrics.synced(current_world().monotonic() - started, full=full)

@@ -40,3 +40,10 @@ async def test_it_is_unhealthy_while_its_oldest_change_is_overdue(proxier, monke
     assert proxier.unhealthy() == "changes have been waiting for 61 s"
     await proxier.sync()
     assert proxier.unhealthy() is None
+
+
+async def test_a_full_sync_that_is_requested_during_one_is_not_lost(proxier):
+    proxier._write.side_effect = lambda *_, **__: proxier.set_settings(Settings(zone="east")) or []
+    for _ in range(3):
+        await proxier.sync()
+    assert [call.kwargs["full"] for call in proxier._write.await_args_list] == [True, True, False]
