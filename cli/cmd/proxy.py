@@ -56,7 +56,8 @@ async def proxy(session: Session, options: ProxyOptions) -> int:
         else:
             server = await asyncio.start_server(connected, options.address, options.port, limit=_MAX_HEAD)
     except OSError as error:
-        raise CliError(f"listen tcp {options.address}:{options.port}: {error.strerror}") from None
+        place = f"unix {options.unix_socket}" if options.unix_socket else f"tcp {options.address}:{options.port}"
+        raise CliError(f"listen {place}: {error.strerror}") from None
     address = options.unix_socket or "{}:{}".format(*server.sockets[0].getsockname()[:2])
     print(f"Starting to serve on {address}", flush=True)
     await server.serve_forever()
@@ -100,15 +101,17 @@ async def _serve(session: Session, options: ProxyOptions, client: relay.Connecti
     www_prefix = f"/{options.www_prefix.strip('/')}".rstrip("/")
     is_for_api = f"{path}/".startswith(f"{api_prefix}/")
     is_for_files = options.www and f"{path}/".startswith(f"{www_prefix}/")
+    serves_file = is_for_files and not (is_for_api and len(api_prefix) > len(www_prefix))
+    limits_api = f"{api_prefix}/".startswith(("/api/", "/apis/"))
+    if not (serves_file or limits_api):  # the filters must see the path that the API server gets
+        path = f"/{path.removeprefix(api_prefix).lstrip('/')}"
     if not (is_for_api or is_for_files):
         await _refuse(client, HTTPStatus.NOT_FOUND)
     elif not allowed(options, dict(request.headers).get("host", ""), path.partition("?")[0], request.method):
         await _refuse(client, HTTPStatus.FORBIDDEN)
-    elif is_for_files and not (is_for_api and len(api_prefix) > len(www_prefix)):
+    elif serves_file:
         await _serve_file(options.www, www_prefix, head, client)
     else:
-        if not f"{api_prefix}/".startswith(("/api/", "/apis/")):  # these limit the proxy to a part of the API
-            path = path.removeprefix(api_prefix) or "/"
         try:
             server = await _send_head(session, options, request.method, path, request.headers)
         except (OSError, ValueError, ConfigError, TransportError) as error:
