@@ -56,8 +56,8 @@ async def _change(home: Home, store_url: str, verb: str, **request: Any) -> dict
             return await _member_call(store, verb, **request)
     except (ApiError, TransportError) as error:
         raise ClusterError(
-            f"cannot {verb} a store member through {store_url} ({str(error) or type(error).__name__}): a majority of the "
-            f"members must be up, before and afterwards; see mk8s status --name {home.name}"
+            f"cannot {verb} a store member through {store_url} ({str(error) or type(error).__name__}): a majority of "
+            f"the members must be up, before and afterwards; see mk8s status --name {home.name}"
         ) from None
 
 
