@@ -25,17 +25,36 @@ _RUNTIME_STATE = ("containerd", "nodes/*/native", "nodes/*/docker", "nodes/*/ups
 
 def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
     """Detach an existing directory from the place where it last ran, if that is another. Changes and saves ``spec``."""
+    if spec and spec.host_is_node:
+        claim_joined(home, spec, progress)
+    else:
+        shared = "external etcd" if spec and spec.store.external_urls else ""
+        _claim(home, spec, progress, shared, rewrites_store=True, has_machines=bool(spec and spec.is_origin))
+
+
+def claim_joined(home: Home, spec: Spec, progress: Progress) -> None:
+    """Do as :func:`claim`, on a machine that joined."""
+    _claim(home, spec, progress, "node of a cluster on another machine", rewrites_store=False, has_machines=False)
+
+
+def _claim(
+    home: Home, spec: Spec | None, progress: Progress, shared: str, *, rewrites_store: bool, has_machines: bool
+) -> None:
+    """Claim the directory. A copy is refused if ``shared`` names something that the original would use too."""
     former = origin.former(home.path)
     if not former:
         _claim_data(home, progress)
         if spec and not (home.path / origin.LOCATION).exists():
-            _adopt_unrecorded(home, spec)
+            _adopt_unrecorded(home, spec, rewrites_store=rewrites_store)
         if spec is None and any(home.path.glob("etcd/*")) and not home.processes_recorded():
             inventory.begin_relocation(home)  # cluster.json was lost, so the subnet and the ports may change
         return
     is_copy = bool(origin.original(home.path))
-    if is_copy and spec:
-        _refuse_shared_state(home, spec, former)
+    if is_copy and shared:
+        raise ClusterError(
+            f"{home.path} is a copy of {former}, and both would be using the same {shared}: "
+            "use the original, or move it away while it is stopped"
+        )
     progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
     is_copy = _claim_data(home, progress) or is_copy
     if is_copy:
@@ -45,8 +64,8 @@ def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
 
         take_down(home, progress, purge=False)  # whatever still runs uses the former paths
     if spec:
-        _detach(home, spec, former, progress, is_copy=is_copy)
-        if not spec.host_is_node:
+        _detach(home, spec, former, progress, is_copy=is_copy, has_machines=has_machines)
+        if rewrites_store:
             inventory.begin_relocation(home, former)
     inventory.record_location(home, durable=True)
 
@@ -122,25 +141,12 @@ def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
         progress.done(f"updated the store for this folder, subnet and ports; the previous one is kept in {aside}")
 
 
-def _adopt_unrecorded(home: Home, spec: Spec) -> None:
+def _adopt_unrecorded(home: Home, spec: Spec, *, rewrites_store: bool) -> None:
     """Prepare a directory of an earlier version, which may have been copied or moved without a trace."""
     spec.name = home.name
     is_stopped = not home.processes_recorded()
-    if is_stopped and not spec.host_is_node and any(home.path.glob("nodes/*/local-volumes/*")):
+    if is_stopped and rewrites_store and any(home.path.glob("nodes/*/local-volumes/*")):
         inventory.begin_relocation(home)  # the volumes' stored paths show whether it was moved
-
-
-def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
-    if spec.host_is_node:
-        shared = "node of a cluster on another machine"
-    elif spec.store.external_urls:
-        shared = "external etcd"
-    else:
-        return
-    raise ClusterError(
-        f"{home.path} is a copy of {original}, and both would be using the same {shared}: "
-        "use the original, or move it away while it is stopped"
-    )
 
 
 def _forget_processes(home: Home) -> None:
@@ -155,7 +161,7 @@ def _forget_processes(home: Home) -> None:
         file.unlink(missing_ok=True)
 
 
-def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool) -> None:
+def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool, has_machines: bool) -> None:
     from minik8s.cluster.operations._rewrites import userfiles
     from minik8s.cluster.operations.nodes import rejoin
 
@@ -164,7 +170,7 @@ def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy:
     settings = spec.settings
     address = spec.role.store_address
     is_on_another_machine = address and not rejoin.is_local(address)
-    if spec.is_origin and (is_copy or is_on_another_machine):
+    if has_machines and (is_copy or is_on_another_machine):
         settings.pop("machines", None)
         settings.pop("wireguard", None)
         settings.pop("store", None)

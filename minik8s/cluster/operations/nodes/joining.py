@@ -180,7 +180,9 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
         down.take_down(home, progress, purge=False, grace_period=down.GRACE_PERIOD)
         apibalancer.servers_file(home).unlink(missing_ok=True)  # those control planes may be another cluster's now
 
-    claim = Phase("directory", f"keep {home.path}", lambda: relocation.claim(home, spec, progress), check=authority)
+    claim = Phase(
+        "directory", f"keep {home.path}", lambda: relocation.claim_joined(home, spec, progress), check=authority
+    )
     stop = Phase("stop", f"stop node {node} and its pods", take_down)
     restart = _starting(home, options, progress)
     match spec.role:
@@ -258,7 +260,7 @@ def launch(
     adopt_running: bool = False,
 ) -> None:
     """Start this host's missing processes, and wait for nothing."""
-    relocation.claim(home, spec, progress)
+    relocation.claim_joined(home, spec, progress)
     inventory.record_location(home)
     # A supervisor of an earlier release would not start the balancer.
     if API_BALANCER not in spec.ports and not control.supervisor_alive(home):
