@@ -121,8 +121,9 @@ def _is_valid_constraint(constraint: Name) -> bool:
     kind, value = constraint
     if kind == URI and _address(value):
         return False
-    syntax = _MAILBOX if kind == EMAIL and "@" in value else rf"\.?{_DOMAIN}"
-    return kind == IP or re.fullmatch(syntax, value) is not None
+    if kind == EMAIL and "@" in value:
+        return re.fullmatch(_MAILBOX, value) is not None
+    return kind == IP or re.fullmatch(rf"\.?{_DOMAIN}", value) is not None
 
 
 def _domain(name: Name) -> str | None:
