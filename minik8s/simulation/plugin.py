@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from minik8s.simulation._start import start_cluster
 from minik8s.testing.plugin import providing
 
 if TYPE_CHECKING:
@@ -39,6 +38,8 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.fixture
 def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedCluster]":
     """A new cluster for this test alone, in virtual time, with the methods of the ``cluster`` fixture."""
+    from minik8s.simulation._start import start_cluster
+
     marker = request.node.get_closest_marker("simulation")
     arguments = dict(marker.kwargs) if marker else {}
     if marker and (marker.args or set(arguments) - set(_ARGUMENTS)):
