@@ -8,6 +8,8 @@ from pathlib import Path
 
 FOLDER = Path(__file__).parent / "transcripts"
 VERSIONS = ("1.27", "1.32", "1.33")
+#: A claim's condition that is newer than the cluster on which the transcripts were recorded.
+_UNUSED_CLAIM = re.compile(r"^Conditions:\n  Type .*\n  ---- .*\n  Unused .*\n(?! )", re.MULTILINE)
 _PROMPT = re.compile(r"^(?:((?:1\.\d\d )*1\.\d\d) )?\$ (until )?(.+)$")
 
 
@@ -147,7 +149,7 @@ _AGES = {"AGE", "LAST SEEN", "FIRST SEEN", "DURATION", "LAST SCHEDULE"}
 
 def mask(text: str) -> str:
     """Replace values that differ between runs, such as ages and uids, by placeholders."""
-    lines = [line.rstrip() for line in text.rstrip("\n").splitlines()]
+    lines = [line.rstrip() for line in _UNUSED_CLAIM.sub("", text).rstrip("\n").splitlines()]
     out: list[str] = []
     while lines:
         if not _HEADER.match(lines[0]):

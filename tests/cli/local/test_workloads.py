@@ -93,7 +93,12 @@ def test_long_image_pull_is_shown_and_does_not_trigger_the_stall_timeout(play):
             20,
         ),
         (container(terminated={"exitCode": 3}), [], "CrashLoopBackOff: container c exited with 3 (Error)", 50),
-        (waiting("ContainerCreating"), [{"reason": "FailedMount", "message": "no map"}], "FailedMount: no map", 35),
+        (
+            waiting("ContainerCreating"),
+            [{"metadata": {}, "reason": "FailedMount", "message": "no map"}],
+            "FailedMount: no map",
+            35,
+        ),
     ],
 )
 def test_a_pod_that_cannot_start_ends_the_wait_with_its_reason(play, state, events, reason, limit):
