@@ -1,7 +1,6 @@
 """Verifies the ID tokens of one issuer. PyJWT checks the signature, the validity period and the audience."""
 
 import asyncio
-import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -51,7 +50,7 @@ class Verifier:
             raise InvalidToken(f"oidc: verify token: {error}") from None
         if claims is None:
             raise InvalidToken("oidc: verify token: failed to verify signature: failed to verify id token signature")
-        if int(claims["exp"]) < time.time():
+        if int(claims["exp"]) < current_world().time():
             raise InvalidToken("oidc: verify token: Signature has expired")
         return claims
 
