@@ -1,14 +1,18 @@
 """The runner of operations, and its verification of workloads."""
 
 import signal
+import socket
+import subprocess
+import sys
 
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import journal, runner, verify
+from minik8s.cluster.operations._phases import journal, lifecycle, runner, verify
 from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 
 QUIET = Progress(quiet=True)
 
@@ -118,3 +122,21 @@ def test_a_workload_has_returned_with_as_many_newly_ready_pods(after, is_missing
     before = verify.baseline([pod("a", "1"), pod("b", "2"), *unverified], ["node-1"])
     assert before["ready"] == {"replicaset/web -n default": 2}
     assert bool(verify.missing(before, after, ["node-1"])) == is_missing
+
+
+def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(home, monkeypatch):
+    listener = socket.create_server(("127.0.0.1", 0))
+    port = listener.getsockname()[1]
+    Spec("demo", ports={"apiserver-0": port}).save(home)
+    monkeypatch.setattr(lifecycle.down, "take_down", lambda *_, **__: listener.close())
+    program = f"from minik8s.cluster.host.networking import ports; ports.is_free = bool; print(ports.claim({port}))"
+    claims = []
+
+    def claim_elsewhere():
+        claims.append(subprocess.check_output([sys.executable, "-c", program], text=True).strip())
+
+    phases = [Phase("stop", "", lambda: lifecycle.stop(home, QUIET)), Phase("keys", "", claim_elsewhere)]
+    runner.run(phases, journal.Journal(home, "test", ""), QUIET)
+    claim_elsewhere()
+
+    assert claims == ["False", "True"]

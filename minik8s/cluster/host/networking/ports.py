@@ -45,8 +45,16 @@ def claim(port: int) -> bool:
     """Claim a free port against concurrent ``up`` commands on this host, until :func:`release`. Return whether it
     succeeded.
     """
-    if not is_free(port):
-        return False
+    return is_free(port) and _mark(port)
+
+
+def hold(own: Iterable[int]) -> None:
+    """Claim the ports of a cluster that is about to restart, so that no other takes them while nothing listens."""
+    for port in own:
+        _mark(port)
+
+
+def _mark(port: int) -> bool:
     if port not in _held:
         marker = socket.socket(socket.AF_UNIX) if system.LINUX else socket.socket(type=socket.SOCK_DGRAM)
         try:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import KW_ONLY, dataclass
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure
@@ -59,7 +60,8 @@ def run(
 
     ``checks`` run before the phases' own. ``explained`` adds the causes to a phase's error, before anything is undone.
     """
-    with locked(journal.home, progress, dry_run=dry_run):
+    with locked(journal.home, progress, dry_run=dry_run), contextlib.ExitStack() as cleanup:
+        cleanup.callback(ports.release)
         for check in filter(None, (*checks, *(phase.check for phase in phases))):
             check()
         if dry_run:

@@ -6,7 +6,6 @@ clusters have. A ``Provider`` runs the cluster's processes.
 
 from dataclasses import dataclass
 
-from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations._phases import runner
 from minik8s.cluster.operations._phases.journal import journal_of_up
 from minik8s.cluster.operations.lifecycle import _extras, _placement
@@ -64,10 +63,7 @@ def _run(startup: Startup, provider: Provider | None = None) -> Result:
         *sharing.once_usable,
     ]
     dry_run = startup.options.dry_run
-    try:
-        runner.run(phases, journal, startup.progress, dry_run=dry_run, checks=checks, explained=start.explained)
-    finally:
-        ports.release()
+    runner.run(phases, journal, startup.progress, dry_run=dry_run, checks=checks, explained=start.explained)
     return Result(startup.home, startup.spec, startup.changed or bool(settings.before_launch))
 
 

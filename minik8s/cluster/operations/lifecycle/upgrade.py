@@ -13,7 +13,6 @@ from functools import partial
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations._phases import reconfiguration, runner, verify
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase
@@ -73,10 +72,7 @@ def _preparation(provider: Provider, journal: Journal, progress: Progress) -> Ph
                 kill_supervisor(home)
             start(options, home, spec, quiet, netns_error)
 
-        try:
-            _placement.with_network_rights(home, spec, None, work)
-        finally:
-            ports.release()
+        _placement.with_network_rights(home, spec, None, work)
 
     def check() -> None:
         reconfiguration.Change(copy.deepcopy(spec), spec, journal, progress, is_requested=False).check()

@@ -3,6 +3,7 @@
 import asyncio
 import shlex
 from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import Any, TypeVar
 
 from minik8s.apimachinery import meta
@@ -35,7 +36,7 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
 
         new = added()  # by an earlier attempt
         is_clone = not home.exists()
-        resume = provider.start_containers if is_clone else lifecycle.starter(home, provider.spec, progress)
+        resume = provider.start_containers if is_clone else partial(lifecycle.start, home, progress)
 
         def start() -> None:
             new.append(up.add_node(home, progress))

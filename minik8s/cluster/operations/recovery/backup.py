@@ -429,7 +429,7 @@ def _making_way(journal: Journal, progress: Progress) -> list[Phase]:
 
     def start() -> None:
         if journal.facts.get("was-running"):
-            lifecycle.starter(home, Spec.load(home), progress)()
+            lifecycle.start(home, progress)
 
     def set_aside() -> None:
         asides.append(aside := down.set_aside(home))

@@ -17,6 +17,7 @@ from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.deadline import STALL_TIMEOUT
+from minik8s.cluster.host.networking import ports
 from minik8s.cluster.machines import adoption, controlplanes, sharedsettings, store, storepeers
 from minik8s.cluster.operations._phases import lifecycle, runner, verify
 from minik8s.cluster.operations._phases.journal import Journal
@@ -67,7 +68,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             return [*_key_phases(home, spec, progress), distribute]
         case _, Compose():
             restart = [
-                Phase("stop", _STOP, partial(down.down, home.name, progress), check=_require_outside_containers),
+                Phase("stop", _STOP, partial(_stop_containers, home, progress), check=_require_outside_containers),
                 Phase("keys", "replace the keys, and what derives from them", partial(_replace_in_toolbox, home)),
                 Phase("start", _START, provider.start_containers),
             ]
@@ -75,7 +76,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             restart = [
                 Phase("stop", _STOP, partial(lifecycle.stop, home, progress)),
                 *_key_phases(home, spec, progress),
-                Phase("start", _START, lifecycle.starter(home, spec, progress)),
+                Phase("start", _START, partial(lifecycle.start, home, progress)),
             ]
     if spec.role.store_address or storepeers.load(home).others:
         restart.insert(0, _parting_phase(home, spec))
@@ -151,6 +152,11 @@ def _replace_keys(home: Home, progress: Progress) -> None:
 def _require_outside_containers() -> None:
     if selection.CLONE_VARIABLE in os.environ:
         raise ClusterError("this container would have to stop: run ./mk8s rotate-ca in the clone")
+
+
+def _stop_containers(home: Home, progress: Progress) -> None:
+    ports.hold(provider_of(home).spec.ports.values())
+    down.down(home.name, progress)
 
 
 def _replace_in_toolbox(home: Home) -> None:
