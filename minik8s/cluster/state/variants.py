@@ -104,6 +104,9 @@ Role = Standalone | Origin | Worker | JoinedControlPlane
 class OwnStore:
     """The cluster runs its store."""
 
+    #: Whether a new cluster finds no objects but those in its own directory.
+    starts_empty = True
+
     def __init__(self, members: list[str]) -> None:
         #: The members in this machine's plan. There are none on a worker, or if the member is a static pod.
         self.members = members
@@ -113,6 +116,8 @@ class OwnStore:
 
 class ExternalStore:
     """The user runs an etcd."""
+
+    starts_empty = False
 
     def __init__(self, flags: dict[str, Any]) -> None:
         self.members: list[str] = []

@@ -1,9 +1,11 @@
 """The runner of operations, and its verification of workloads."""
 
+import re
 import signal
 import socket
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -12,7 +14,7 @@ from minik8s.cluster.operations._phases import journal, lifecycle, runner, verif
 from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import Modes, Spec
 
 QUIET = Progress(quiet=True)
 
@@ -140,3 +142,11 @@ def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(h
     claim_elsewhere()
 
     assert claims == ["False", "True"]
+
+
+def test_neither_up_nor_a_shared_phase_asks_which_kind_of_cluster_it_has():
+    folder = Path(runner.__file__).parent
+    predicates = "|".join(name for name, member in vars(Modes).items() if isinstance(member, property))
+    mode_check = re.compile(rf"\.({predicates})\b|is_control_plane\(|state\.variants")
+    source = "".join(file.read_text() for file in (*folder.glob("*.py"), folder.parent / "lifecycle/up.py"))
+    assert {match[0] for match in mode_check.finditer(source)} <= {".has_custom_pod_subnet"}  # only an address

@@ -85,7 +85,7 @@ def _free_range(spec: Spec, options: UpOptions, version: int, progress: Progress
     possible = [cidr for cidr in _CANDIDATES[version] if not _own_user(cidr, spec, options)]
     default = possible[0]
     is_control_plane_fixture = options.parent is not None and not spec.node_names
-    if is_control_plane_fixture or spec.has_external_etcd:  # whose data may have the default range
+    if is_control_plane_fixture or not spec.store.starts_empty:  # its data may have the default range
         return default
     routes = overlaps.machine_routes(version)
 

@@ -138,8 +138,7 @@ async def collect(home: Home) -> Status:
     report.problems += causes if causes or full_disk else _crash_loops(provider, report)  # they also end components
     if spec.admits_machines:
         await _add_machines(report, home, spec)
-    if spec.has_upstream_binaries:
-        _add_upstream(report, spec)
+    _add_upstream(report, spec)
     report.snapshots = snapshotschedule.describe(spec, home, report.problems)
     if (stale := stalecode.warning(home)) and stale not in report.problems:
         report.warnings.append(stale)

@@ -117,8 +117,6 @@ def _run_here(home: Home, arguments: tuple[str, ...], stdin: int | None) -> int:
     """Run on this machine's store, and on one more for each node with upstream's kubelet."""
     default_store = store_flags(home)
     spec = provider_of(home).spec
-    if not spec.has_upstream_binaries:
-        return _run_on(home, default_store, arguments, stdin)
     nodes = selection.nodes_with(spec, "kubelet")
     stores = {f"on {node}:": [f"--engine={selection.runtime_endpoint(home, node)}"] for node in nodes}
     if not nodes or nodes != spec.node_names:
@@ -187,7 +185,7 @@ def load(home: Home, source: str, tag: str = "") -> int:
     provider = provider_of(home)
     spec = provider.spec
     engine = "docker" if not tag and provider.has_image(source) else _engine_with(source)
-    is_loaded = engine == spec.runtime and not tag and not spec.has_upstream_binaries
+    is_loaded = engine == spec.runtime and not tag and not selection.nodes_with(spec, "kubelet")
     if is_loaded and not _shares_images(home, spec):
         print(f"{source}: the cluster's nodes use this engine and have it already")
         return 0
