@@ -29,6 +29,16 @@ BLOCK = re.compile(r"(?m)^```(?s:.*?)^```|^(?P<marker>- |\d\. ).*\n(?: +.*\n|\n)
 #: The theme's file that search.js replaces. Its name changes with its content, and so perhaps with its messages.
 SEARCH_WORKER = "assets/javascripts/workers/search.719e0d91.min.js"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\nhide: [toc]\n---\n\n"
+#: A page below docs/ that an earlier release had -> the page that has its subject now.
+MOVED = {
+    "design/scaling": "design/performance",
+    "reference/checked-operators": "reference/operator-check",
+    "user/disruptions": "user/tutorials/breaking-a-cluster",
+    "user/k9s": "user/clients",
+    "user/network": "user/machine-network",
+    "user/operator-check": "user/tutorials/checking-an-operator",
+    "user/tracing": "reference/tracing",
+}
 
 
 def write(path: Path, text: str) -> None:
@@ -136,6 +146,14 @@ def stage_search() -> None:
     write(PAGES / SEARCH_WORKER, (HERE / "search.js").read_text(encoding="utf-8"))
 
 
+def stage_redirects() -> None:
+    for old, new in MOVED.items():
+        if not (ROOT / f"docs/{new}.md").exists():
+            sys.exit(f"error: MOVED in docs/site/generate.py names {new}, which is not a page")
+        url = os.path.relpath(new, old)
+        write(PAGES / "docs" / old / "index.html", f'<meta http-equiv="refresh" content="0; url={url}/">\n')
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="docs/site/run", description="Serve the manual as a site, with search.")
     parser.add_argument("--build", action="store_true", help="write it to build/site/html, and fail on a broken link")
@@ -147,6 +165,7 @@ def main() -> None:
         stage(page)
     stage_assets()
     stage_search()
+    stage_redirects()
     # Zensical reads this format too. Unlike TOML, it can be written with a library that we have.
     config = BUILD / "mkdocs.yml"
     write(config, (HERE / "config.yml").read_text(encoding="utf-8") + yaml.safe_dump({"nav": navigation()}))
