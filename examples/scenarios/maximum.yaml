@@ -1,4 +1,4 @@
-# Upstream's documented maximum, 150,000 pods on 5,000 nodes. docs/reference/performance.md says what it needs.
+# Upstream's documented maximum, 150,000 pods on 5,000 nodes. docs/design/performance.md says what limits it.
 #   mk8s up --hollow-nodes 5000
 #   mk8s scenario run examples/scenarios/maximum.yaml --keep
 kind: Scenario

@@ -60,8 +60,7 @@ SECTIONS = (
     ),
     Section(
         "API faults",
-        "The API server can fail or hold back chosen requests. [Faults](../user/faults.md) says how a rule matches "
-        "them.",
+        "The API server can fail or hold back chosen requests. [Faults](../user/faults.md) is the guide.",
         "test_faults.py",
         {
             "testing.faults.Faults": "hold delay close_watch expire_watch stale_read conflict throttle timeout random log clear "
