@@ -19,6 +19,7 @@ HITS = {
     "How do I keep restarting pods?": [3, 2, 1],
     "uninst": [4],
     "uninstlal": [4],
+    "podrestart": [3, 2, 1],
     "delete": [4, 5],
     "code": [],
     "": [],
