@@ -23,6 +23,7 @@ const SYNONYMS = [
   "machine computer laptop pc vm",
   "directory folder",
   "memory ram",
+  "mac macos macbook",
   "https tls ssl",
   "certificate cert",
   "dashboard ui gui",
