@@ -34,12 +34,14 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Spec
-from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
+from minik8s.cluster.state.variants import Joined
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile, system
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 _RESERVED_NAMES = re.compile(r"node-\d+")
+#: The journal's fact that a control plane has yet to get the new keys, even if it trusts the new CA by now.
+_LACKS_KEYS = "lacks-keys"
 
 
 @dataclass
@@ -151,8 +153,13 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     [node] = spec.node_names
     kubelet_flags = spec.settings.get("flags", {}).get(f"kubelet-{node}", [])
     target = bootstrap.JoinTarget(*_resolve_server(options.server), node, kubelet_flags)
-    lacks_keys = home.pki / "joining-again"
-    has_new_ca = discovery.pin(trusted) not in map(str.lower, options.pins) or lacks_keys.exists()
+    former_marker = home.pki / "joining-again"  # of a release without the fact
+    lacks_keys = journal.facts.get(_LACKS_KEYS) or former_marker.exists()
+    has_new_ca = lacks_keys or discovery.pin(trusted) not in map(str.lower, options.pins)
+    has_work = not options.certificate_key or has_new_ca or journal.facts.get("begun")
+    changes_role = spec.is_worker == bool(options.certificate_key)
+    if changes_role or not has_work:
+        raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
 
     @cache
     def authority() -> bytes:
@@ -167,13 +174,13 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
         progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
 
     def renew_control_plane() -> None:
-        statefile.write(lacks_keys, b"")
         statefile.write(home.pki / "ca.crt", authority(), mode=0o644)
         for data in filter(Path.exists, map(home.etcd, spec.store.members)):
             progress.done(f"its copy of the store is kept in {datadirs.put_aside(data, home.path / 'replaced')}")
         storepeers.save(home, storepeers.Record())
         asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
-        lacks_keys.unlink()
+        former_marker.unlink(missing_ok=True)
+        del journal.facts[_LACKS_KEYS]
         progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
 
     def take_down() -> None:
@@ -185,15 +192,13 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     )
     stop = Phase("stop", f"stop node {node} and its pods", take_down)
     restart = _starting(home, options, progress)
-    match spec.role:
-        case Worker() if not options.certificate_key:
-            renew = Phase("renew", "get new certificates", renew_worker)
-            return [claim, renew, stop, restart, *([] if has_new_ca else [verify.workloads(journal, progress)])]
-        case JoinedControlPlane() if options.certificate_key and has_new_ca:
-            return [claim, stop, Phase("renew", "get the new keys, and a new member", renew_control_plane), restart]
-        case JoinedControlPlane() if options.certificate_key and journal.facts.get("begun"):
-            return [restart]
-    raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
+    if not options.certificate_key:
+        renew = Phase("renew", "get new certificates", renew_worker)
+        return [claim, renew, stop, restart, *([] if has_new_ca else [verify.workloads(journal, progress)])]
+    if not has_new_ca:
+        return [restart]
+    journal.facts[_LACKS_KEYS] = True
+    return [claim, stop, Phase("renew", "get the new keys, and a new member", renew_control_plane), restart]
 
 
 def _starting(home: Home, options: JoinOptions, progress: Progress) -> Phase:

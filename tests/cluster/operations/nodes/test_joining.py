@@ -1,0 +1,37 @@
+"""Which phases a control plane gets when it joins again."""
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import keyfiles
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.machines import discovery
+from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations.nodes import joining
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+
+@pytest.mark.parametrize("left_by", ["journal", "earlier release"])
+def test_one_that_got_the_new_ca_but_not_its_keys_renews_again(tmp_path, left_by):
+    home = Home("demo", tmp_path)
+    home.create()
+    Spec("demo", settings={"joined": {"node": "second", "members": ""}}).save(home)
+    Pki(home.pki).authority("ca", "demo")
+    trusted = discovery.pin(keyfiles.read_certificate(home.pki / "ca.crt"))
+
+    def attempt(pin):
+        journal = Journal(home, "join", "")
+        options = joining.JoinOptions("demo", "127.0.0.1", "token", [pin], "second", certificate_key="key")
+        phases = joining._phases_of_return(journal, options, Progress(quiet=True))
+        journal.begin(phases[0].name)
+        return [phase.name for phase in phases]
+
+    with pytest.raises(ClusterError, match="mk8s up resumes it"):
+        attempt(trusted)
+    if left_by == "journal":
+        attempt("sha256:new")
+    else:
+        (home.pki / "joining-again").touch()
+    assert "renew" in attempt(trusted)
