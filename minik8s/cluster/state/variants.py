@@ -81,6 +81,7 @@ class Joined:
 
     def part_from_others(self, *, keeps_address: bool) -> None:
         self.settings.pop("store", None)
+        self.settings["votes"] = True
 
 
 class Worker(Joined):

@@ -19,6 +19,7 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 
 #: The controllers that replace a pod, with their API versions.
 _CONTROLLERS = {
+    "deployment": "apps/v1",
     "replicaset": "apps/v1",
     "statefulset": "apps/v1",
     "daemonset": "apps/v1",
@@ -49,17 +50,31 @@ async def missing(client: Client, before: verify.Baseline, is_settled: Callable[
             wanted[f"{kind}/{meta.name(owner)} -n {meta.namespace(owner)}"] = count
     stale = set(before["containers"])
     settled = (pod for pod in pods if is_settled(pod) and stale.isdisjoint(verify.containers(pod)))
-    return (Counter(before["ready"]) & wanted) - Counter(map(verify.workload, settled))
+    return (Counter(before["ready"]) & wanted) - Counter(name for pod in settled for name in _workloads(pod))
+
+
+def _workloads(pod: Object) -> list[str]:
+    """Name the pod's controller, and the Deployment after which that is named."""
+    owner = meta.controller_of(pod)
+    template = (pod["metadata"].get("labels") or {}).get("pod-template-hash")
+    if not (owner and template):
+        return [verify.workload(pod)]
+    return [verify.workload(pod), f"deployment/{owner['name'].removesuffix(f'-{template}')} -n {meta.namespace(pod)}"]
 
 
 async def await_ready(
-    home: Home, before: verify.Baseline, progress: Progress, is_settled: Callable[[Object], bool] = is_ready
+    home: Home,
+    before: verify.Baseline,
+    progress: Progress,
+    is_settled: Callable[[Object], bool] = is_ready,
+    *,
+    timeout: float | None = None,
 ) -> None:
     """Wait until no pod is :func:`missing`. Raises a ClusterError that names the workloads."""
     waiting = Counter(before["ready"])
     if not waiting:
         return
-    deadline = Deadline()
+    deadline = Deadline(timeout)
     async with verify.admin_client(home) as client, progress.spinning("waiting for the workloads"):
         async for _ in wait.AsyncAttempts(None, _POLL_INTERVAL):
             with contextlib.suppress(ApiError, TransportError):
