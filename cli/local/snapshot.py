@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import repair, snapshots
+from minik8s.cluster.operations.recovery import repair, restored, snapshotrestore, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure, selection
@@ -39,7 +39,11 @@ def _run(verb: str, argv: list[str]) -> int:
     options: SnapshotRestoreOptions = parser_for(f"snapshot {verb}").parse_args(argv)
     try:
         home = Home(selection.cluster(options.name))
-        if (code := provider_of(home).run_beside_data(["snapshot", verb, f"--name={home.name}", *argv])) is not None:
+        provider = provider_of(home)
+        if (code := provider.run_beside_data(["snapshot", verb, f"--name={home.name}", *argv])) is not None:
+            is_restored = verb == "restore" and code == 0 and not options.dry_run
+            if is_restored and not provider.is_running():
+                restored.record_from_volume(home, Progress())
             return code
         with failure.explained(home):
             return _perform(verb, home, options)
@@ -62,7 +66,7 @@ def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
         outcome = f"{_save(home, options.snapshot)} objects saved"
     else:
         saved = snapshots.load(home, options.snapshot)
-        count = repair.restore_snapshot(
+        count = snapshotrestore.restore_snapshot(
             home, saved, options.key, Progress(), name=options.snapshot, dry_run=options.dry_run
         )
         if options.dry_run:

@@ -10,7 +10,7 @@ from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations._rewrites import keyobjects
 from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import repair
+from minik8s.cluster.operations.recovery import snapshotrestore
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -56,7 +56,7 @@ def snapshot(home):
 
 
 def restorable(saved, home, spec=None):
-    return repair._restorable(saved, [], spec or Spec("demo", bridged=False), home, Progress(quiet=True))
+    return snapshotrestore._restorable(saved, [], spec or Spec("demo", bridged=False), home, Progress(quiet=True))
 
 
 def test_a_snapshot_of_the_present_keys_only_gains_what_it_lacks(home):

@@ -8,7 +8,7 @@ from minik8s.apiserver.encryption import _offline
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import reconfiguration, runner
 from minik8s.cluster.operations._phases.journal import journal_of_up, unfinished
-from minik8s.cluster.operations.recovery import repair
+from minik8s.cluster.operations.recovery import snapshotrestore
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -92,7 +92,7 @@ def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_
         checked(spec, stored, home)
     assert checked(spec, stored, home, is_requested=False) == {flag}
     with pytest.raises(ClusterError, match="cannot decrypt the snapshot's copy"):
-        repair.restore_snapshot(home, {KEY: keys.seal(VALUE, KEY.encode())}, [], QUIET)
+        snapshotrestore.restore_snapshot(home, {KEY: keys.seal(VALUE, KEY.encode())}, [], QUIET)
 
 
 @pytest.mark.parametrize(

@@ -92,9 +92,13 @@ class Change:
         return [Phase("settings", f"apply {', '.join(names)}", stop_readers, undo=undo)]
 
     def verification(self) -> list[Phase]:
-        """Return the phase that waits for the workloads. With another kubelet, they wait for the user's images."""
-        same_kubelets = nodes_with(self._spec, "kubelet") == nodes_with(self._stored, "kubelet")
-        if not (self._is_running and same_kubelets and (self._previous or self.edited)):
+        """Return the phase that waits for the workloads."""
+        switched = set(nodes_with(self._spec, "kubelet")) ^ set(nodes_with(self._stored, "kubelet"))
+        if (switched and self._is_running) or "kubelet-switch" in self._journal.facts:
+            from minik8s.cluster.operations._phases import kubeletswitch
+
+            return [kubeletswitch.verification(switched, self._journal, self._progress)]
+        if not (self._is_running and (self._previous or self.edited)):
             return []
         from minik8s.cluster.operations._phases import verify  # slow to import
 
@@ -157,10 +161,10 @@ def _stop_readers(edited: set[str], home: Home, progress: Progress) -> None:
 def _require_readable(spec: Spec, home: Home, progress: Progress) -> None:
     from minik8s.cluster.machines import sharedsettings  # these are slow to import
     from minik8s.cluster.operations._rewrites import localize
-    from minik8s.cluster.operations.recovery import repair
+    from minik8s.cluster.operations.recovery import storevalues
 
     try:
-        values = repair.stored_values(home, spec)
+        values = storevalues.stored_values(home, spec)
     except sharedsettings.StoreUnavailable as error:
         progress.note(f"not checked whether the encryption keys can read the stored objects: {error}")
         return

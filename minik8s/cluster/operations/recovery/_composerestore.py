@@ -82,6 +82,16 @@ def phases(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *,
     return [Phase("project", "create the Compose project", create, undo=purge, changes_cluster=False), in_toolbox]
 
 
+def take_record(home: Home, target: Path) -> bool:
+    """Move the record of the restored workloads from the volume to ``target``. Return whether there was one."""
+    provider = registry.provider_of(home)
+    assert isinstance(provider, ComposeProvider)
+    record = f'"$MK8S_HOME"/{home.unverified_restore.relative_to(home.path.parent)}'
+    command = ["sh", "-c", f'test -e {record} && mv {record} "$0"']
+    target.parent.mkdir(mode=0o700, exist_ok=True)
+    return toolbox.run(provider.project, provider.spec, command, output=target) == 0
+
+
 # -- beside the data --
 
 
@@ -105,6 +115,7 @@ def move_in(staged: Home, home: Home, progress: Progress) -> None:
     pki.record_service_range(toolbox.PKI, provider.spec.service_cidr)
     _move_files(home, aside)
     _move_files(staged, home.path)
+    staged.unverified_restore.replace(home.unverified_restore)
     os.sync()
     if had_data:
         progress.done(f"the previous data is kept in the volume pki, in {aside.relative_to(toolbox.PKI)}")

@@ -249,7 +249,7 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
         if selection.TOOLBOX_VARIABLE not in os.environ:  # the phases below run in there, and recover there
             return [
                 *_composerestore.phases(file, shape, home, progress, replace=replace),
-                restored.verify_later(partial(_record_from_file, file, home, progress)),
+                restored.verify_later(partial(restored.record_from_volume, home, progress)),
             ]
         has_data = _composerestore.has_data()
         swap = [Phase("move-in", "fill the volumes", partial(_composerestore.move_in, staged, home, progress))]
@@ -281,17 +281,6 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
 def _record(staged: Home) -> None:
     member = next(iter(store_members(staged).values()))
     restored.record(datadirs.read(staged, member.directory).values, Spec.load(staged), staged)
-
-
-def _record_from_file(file: Path, home: Home, progress: Progress) -> None:
-    """Record the workloads of a backup that was restored into volumes. No ``up`` starts a clone's cluster."""
-    if not home.exists():
-        progress.note(restored.NOT_VERIFIED)
-        return
-    with _reading(file) as (archive, _, _), tempfile.NamedTemporaryFile(prefix=".store.", dir=home.path) as copy:
-        copy.writelines(archive.extractfile(next(entry for entry in archive if entry.name == _STORE)) or ())
-        copy.flush()
-        restored.record(datadirs.read(home, Path(copy.name)).values, Spec.load(home), home)
 
 
 def _derive(staged: Home, home: Home, progress: Progress) -> None:

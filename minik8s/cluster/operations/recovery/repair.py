@@ -6,22 +6,16 @@ cluster is running. The previous data is kept in the cluster's ``replaced`` dire
 
 import asyncio
 import contextlib
-import shlex
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import partial
-from pathlib import Path
 
 import orjson
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.machines import sharedsettings, store, storepeers
-from minik8s.cluster.operations._phases import runner
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
-from minik8s.cluster.operations._rewrites import keyobjects, localize
+from minik8s.cluster.machines import store, storepeers
+from minik8s.cluster.operations._rewrites import localize
 from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import _livestore, datadirs, restored, snapshots
+from minik8s.cluster.operations.recovery import _livestore, _members, datadirs, snapshots
 from minik8s.cluster.operations.recovery.datadirs import Contents, DamagedStore
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.processes import control, snapshotschedule
@@ -31,8 +25,6 @@ from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state import disk, failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Compose, Processes
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, TransportError
 
 _ROOT = "/registry/"
@@ -42,8 +34,6 @@ _NOT_OBJECTS = ("/registry/masterleases/", "/registry/ranges/")
 _OPAQUE = b"k8s"
 _ENCRYPTED = b"k8s:enc:"
 _LISTED_KEYS = 10
-_START_TIMEOUT = 120.0
-_POLL_INTERVAL = 0.1
 
 
 @dataclass
@@ -113,7 +103,7 @@ async def corrupt_objects(home: Home, spec: Spec) -> list[str]:
 
 def _find_corrupt_objects(report: Report) -> None:
     """Add to the report the objects that are corrupt on all members, and the members with further corrupt ones."""
-    corrupt = {member: _corrupt_keys(report.readable[member].values) for member in report.sound}
+    corrupt = {member: corrupt_keys(report.readable[member].values) for member in report.sound}
     everywhere = set.intersection(*corrupt.values()) if corrupt else set()
     for member, keys in corrupt.items():
         if keys - everywhere:
@@ -167,7 +157,8 @@ def _is_alive(home: Home, member: str) -> bool:
     return provider_of(home).states().get(member, DOWN) != DOWN
 
 
-def _corrupt_keys(values: Mapping[str, bytes]) -> set[str]:
+def corrupt_keys(values: Mapping[str, bytes]) -> set[str]:
+    """Return the keys whose values should be objects in JSON, and are not."""
     objects = (key for key in values if key.startswith(_ROOT) and not key.startswith(_NOT_OBJECTS))
     return {key for key in objects if not values[key].startswith(_OPAQUE) and not _is_object(values[key])}
 
@@ -186,7 +177,7 @@ def problems(home: Home, report: Report) -> list[str]:
     if report.damaged and report.sound:
         lines.append(f"to replace it with the data of {' and '.join(report.sound)}: mk8s store repair{flag}")
     elif report.damaged:
-        lines += _remote_advice(home)
+        lines += _members.remote_advice(home)
         if report.readable:
             lines.append(f"to go on with its database, which may lack the last writes: mk8s store repair{flag}")
         lines += _restore_advice(home)
@@ -197,14 +188,6 @@ def problems(home: Home, report: Report) -> list[str]:
     if len(report.corrupt) > _LISTED_KEYS:
         lines.append(f"{len(report.corrupt) - _LISTED_KEYS} more objects are corrupt")
     return lines
-
-
-def _remote_advice(home: Home) -> list[str]:
-    if storepeers.load(home).others:
-        return [f"to copy a member on another machine: mk8s store repair --name {home.name}"]
-    if not Spec.load(home).has_store_address:
-        return []
-    return [f"to copy a member on another machine: mk8s store repair --from https://ADDRESS:2379 --name {home.name}"]
 
 
 def _restore_advice(home: Home) -> list[str]:
@@ -240,7 +223,7 @@ def prepare(home: Home, spec: Spec, progress: Progress) -> None:
     from_etcdctl = [member for member in with_data if datadirs.is_in_etcd_format(home.etcd(member))]
     missing = [member for member in spec.members if member not in with_data]
     if from_etcdctl and from_etcdctl == with_data:
-        _rebuild_from(home, spec, datadirs.read(home, home.etcd(from_etcdctl[0])), {}, progress, rewinds=True)
+        _members.rebuild_from(home, spec, datadirs.read(home, home.etcd(from_etcdctl[0])), {}, progress, rewinds=True)
         progress.done(f"converted the data that etcdctl restored into {home.etcd(from_etcdctl[0])}")
     elif from_etcdctl:
         raise ClusterError(
@@ -261,7 +244,7 @@ def _require_directories(home: Home, spec: Spec) -> None:
         return
     lines = [
         f"the store's data is missing: {directories[0]} does not exist",
-        *_remote_advice(home),
+        *_members.remote_advice(home),
         *_restore_advice(home),
         f"to start without any objects: mkdir -p {' '.join(map(str, directories))}",
     ]
@@ -288,7 +271,7 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
     spec = local_spec(home)
     if "://" in source and not source.startswith("https://"):
         raise ClusterError(f"--from {source}: want the client URL of a member, such as https://192.0.2.2:2379")
-    urls = [] if source else _other_members(home, spec)
+    urls = [] if source else _members.elsewhere(home, spec)
     if "://" in source:
         urls = [source]
     if live := asyncio.run(storepeers.with_quorum(home, urls)):
@@ -305,16 +288,9 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
             if report.corrupt:
                 raise ClusterError("\n".join(problems(home, report)))
             return False
-        with _store_stopped(home, list(store_members(home))) as was_running:
+        with _members.stopped(home) as was_running:
             _replace_members(home, spec, examine(home, spec) if was_running else report, source, progress)
     return True
-
-
-def _other_members(home: Home, spec: Spec) -> list[str]:
-    """Return the client URLs of the members on other machines. An earlier release kept only the one that it joined."""
-    record = storepeers.load(home)
-    joined_through = spec.role.joined_through
-    return [joined_through] if joined_through and record == storepeers.Record() else record.others
 
 
 def _repair_through(home: Home, live: storepeers.View, progress: Progress) -> bool:
@@ -340,7 +316,7 @@ def _repair_through(home: Home, live: storepeers.View, progress: Progress) -> bo
 
 def _expose_members(home: Home, spec: Spec, progress: Progress) -> None:
     """Give this machine's members an address that the others can reach."""
-    if not spec.host_is_node:
+    if not spec.role.store_address:
         spec.settings["store"] = machine.address(spec)  # a restore on another machine has dropped it
     rejoin.adopt_address(spec, progress)
     if not machine.address(spec) or not rejoin.is_local(machine.address(spec)):
@@ -372,14 +348,14 @@ def reset(home: Home, progress: Progress) -> None:
     with _locked(home, progress) as spec:
         if original := origin.original(home.path):
             raise ClusterError(f"{home.path} is a copy of {original}: run this there")
-        urls = [member.client_url for member in store_members(home).values()] + _other_members(home, spec)
+        urls = [member.client_url for member in store_members(home).values()] + _members.elsewhere(home, spec)
         progress.note("looking for a quorum")
         if live := asyncio.run(storepeers.with_quorum(home, urls)):
             raise ClusterError(
                 f"the store has a quorum at {live.url}, so nothing was reset. To remove a lost machine: mk8s node "
                 f"remove NAME. To bring this one back: mk8s store repair --name {home.name}"
             )
-        with _store_stopped(home, list(store_members(home))):
+        with _members.stopped(home):
             report = examine(home, spec)
             newest = report.newest()
             source = next((name for name, contents in report.readable.items() if contents is newest), "")
@@ -391,16 +367,15 @@ def _replace_members(home: Home, spec: Spec, report: Report, source: str, progre
     if contents is None:
         raise ClusterError("\n".join(problems(home, report)))
     if not source:
-        _refuse_remote_members(home, spec, contents)
-    elif spec.host_is_node:
-        spec.settings["joined"].pop("store", None)
-        spec.settings["joined"]["votes"] = True
+        _members.require_all_local(home, spec, contents)
+    elif spec.role.joined_through:
+        spec.role.part_from_others(keeps_address=True)
         spec.save(home)
     for member, reason in report.damaged.items():
         progress.note(f"{member}: {reason}")
     is_complete = report.has_quorum and not source
     changes = localize.without_other_planes(contents.values, spec, home) if source else {}
-    _rebuild_from(home, spec, contents, changes, progress, rewinds=not is_complete)
+    _members.rebuild_from(home, spec, contents, changes, progress, rewinds=not is_complete)
     storepeers.save(home, storepeers.Record())
     if source and apibalancer.servers_file(home).exists():
         if control.supervisor_alive(home):  # it would list them again from its cache; it restarts with the members
@@ -422,88 +397,13 @@ def delete(home: Home, keys: list[str], progress: Progress) -> None:
             is_encrypted = any(each.values.get(key, b"").startswith(_ENCRYPTED) for each in report.readable.values())
             if key not in report.corrupt and not is_encrypted:
                 raise ClusterError(f"{key} is not a corrupt object; mk8s store check --name {home.name} lists those")
-        if member := _member_of_shared_store(home, spec):
+        if _members.elsewhere(home, spec) and (member := answering_member(home, spec)):  # a rebuild would cut them off
             asyncio.run(_livestore.write(home, member, dict.fromkeys(keys)))
             return
-        with _store_stopped(home, list(store_members(home))):
+        with _members.stopped(home):
             contents = newest_of_quorum(home, spec)
-            _refuse_remote_members(home, spec, contents)
-            _rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
-
-
-def restore_snapshot(
-    home: Home, saved: snapshots.Snapshot, keys: list[str], progress: Progress, *, name: str = "", dry_run: bool = False
-) -> int:
-    """Restore the snapshot ``name``, or only its ``keys``, and return the number of objects changed.
-
-    A store that has a quorum is changed through its API. Any other, also of a stopped cluster, is rebuilt.
-    """
-    command = ["mk8s", "snapshot", "restore", name or "NAME", *(f"--key={key}" for key in keys), "--name", home.name]
-    with _locked(home, progress) as spec:
-        journal = Journal(home, "restore-keys" if keys else "restore-snapshot", shlex.join(command))
-        wanted = _restorable(saved, keys, spec, home, progress)
-        member = _member_of_shared_store(home, spec) if keys else answering_member(home, spec)
-        counts = []
-
-        def write() -> None:
-            if keys:
-                asyncio.run(_livestore.write(home, member, wanted))
-            counts.append(len(wanted) if keys else asyncio.run(_restore_live(home, member, wanted)))
-
-        def source() -> Contents | None:
-            contents = newest_of_quorum(home, spec) if keys else examine(home, spec).newest()
-            _refuse_remote_members(home, spec, contents)
-            return contents
-
-        def rebuild() -> None:
-            with _store_stopped(home, list(store_members(home))):
-                contents = source()
-                present = contents.values if contents else {}
-                changes = wanted if keys else _differences(wanted, present)
-                _rebuild_from(home, spec, contents, changes, progress, rewinds=True)
-            counts.append(len(changes))
-
-        live = Phase("write", "write the snapshot's objects to the running store", write)
-        offline = Phase("rebuild", "rebuild the store with the snapshot's objects", rebuild, check=source)
-        if provider_of(home).is_running():
-            verification = restored.verify_now(wanted, spec, home, progress)
-        elif isinstance(spec.layout, Compose):  # a record would go with the container in which this runs
-            say = partial(progress.note, restored.NOT_VERIFIED)
-            verification = Phase("advise", "say how to verify the workloads", say, changes_cluster=False)
-        else:
-            verification = restored.verify_later(lambda: restored.record(wanted, spec, home))
-        phases = [live if member else offline, *([] if keys else [verification])]
-        runner.run(phases, journal, progress, dry_run=dry_run)
-        return sum(counts)
-
-
-def _restorable(
-    saved: snapshots.Snapshot, keys: list[str], spec: Spec, home: Home, progress: Progress
-) -> snapshots.Snapshot:
-    """Return a snapshot, or its ``keys``, as the cluster needs it today. Raises ClusterError if it is unusable."""
-    saved = _for_this_cluster(saved, spec, home)
-    for key in keys:
-        if key not in saved:
-            raise ClusterError(f"the snapshot has no key {key}")
-    if corrupt := _corrupt_keys(saved).intersection(keys or saved):
-        raise ClusterError(f"the snapshot's copy of {min(corrupt)} is corrupt; nothing was restored: use another")
-    knows_flags = isinstance(spec.layout, Processes)
-    if knows_flags and (lost := localize.unreadable({key: saved[key] for key in keys or saved}, spec, home)):
-        raise ClusterError(
-            f"the cluster cannot decrypt the snapshot's copy of {lost[0]}; nothing was restored: add the key of "
-            "that time, or the provider identity, to its encryption configuration, and run mk8s up"
-        )
-    derived = keyobjects.DerivedObjects(saved, spec, home)
-    changes = derived.changes()
-    if derived.are_of_other_keys():
-        changes |= dict.fromkeys(keyobjects.join_credentials(saved))
-        progress.note("the snapshot may predate the cluster's keys: its join tokens and signing requests are left out")
-        if derived.has_unreadable_tokens():
-            progress.note("to have a token in a Secret signed again, remove the Secret's key token")
-    current = {key: value for key, value in (saved | changes).items() if value is not None}
-    if revoked := [key for key in keys if key not in current]:
-        raise ClusterError(f"{revoked[0]} is of the cluster's previous keys, and cannot be restored")
-    return {key: current[key] for key in keys} or current
+            _members.require_all_local(home, spec, contents)
+            _members.rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
 
 
 def take_snapshot(home: Home) -> snapshots.Snapshot:
@@ -515,102 +415,12 @@ def take_snapshot(home: Home) -> snapshots.Snapshot:
         raise ClusterError(
             f"the store of cluster {home.name} does not answer; see: mk8s status --name {home.name}{disk.hint(home)}"
         )
-    if corrupt := _corrupt_keys(values):
+    if corrupt := corrupt_keys(values):
         raise ClusterError(f"the stored object {min(corrupt)} is corrupt; see: mk8s store check --name {home.name}")
     return values
-
-
-def stored_values(home: Home, spec: Spec) -> Mapping[str, bytes]:
-    """Read what the store of a running or stopped cluster holds. Raises StoreUnavailable for an external etcd."""
-    return store_reader(home, spec)()
-
-
-def store_reader(home: Home, spec: Spec) -> Callable[[], Mapping[str, bytes]]:
-    """Choose how :func:`stored_values` reads this cluster's store."""
-
-    async def read_external() -> snapshots.Snapshot:
-        async with sharedsettings.store_client(spec, home, await sharedsettings.answering_url(spec, home)) as client:
-            return await snapshots.take(client)
-
-    def read_own() -> Mapping[str, bytes]:
-        if answering_member(home, spec):
-            return take_snapshot(home)
-        contents = examine(home, spec).newest()
-        return contents.values if contents else {}
-
-    return (lambda: asyncio.run(read_external())) if spec.has_external_etcd else read_own
-
-
-def _for_this_cluster(saved: snapshots.Snapshot, spec: Spec, home: Home) -> snapshots.Snapshot:
-    """Adapt a snapshot to what changed since it was saved: the cluster's folder and subnet, and its removed nodes."""
-    removed_nodes = {f"{_ROOT}minions/{node}" for node in spec.settings.get("removed", ())}
-    localized = saved | localize.changes(saved, spec, home)
-    return {key: value for key, value in localized.items() if key not in removed_nodes}
-
-
-async def _restore_live(home: Home, member: str, saved: snapshots.Snapshot) -> int:
-    async with _livestore.client(home, member, "some objects may not be restored") as client:
-        return await snapshots.restore(client, saved)
-
-
-def _differences(saved: snapshots.Snapshot, present: Mapping[str, bytes]) -> dict[str, bytes | None]:
-    corrupt = _corrupt_keys(present)
-    objects = {key: value for key, value in present.items() if key.startswith(_ROOT) and key not in corrupt}
-    wanted = {key: snapshots.restored_value(key, saved.get(key), objects.get(key)) for key in {*saved, *objects}}
-    return dict.fromkeys(corrupt) | {key: value for key, value in wanted.items() if value != objects.get(key)}
-
-
-def _member_of_shared_store(home: Home, spec: Spec) -> str:
-    """Return a local member that answers, if there are others elsewhere: such a store is changed without a rebuild."""
-    return answering_member(home, spec) if _other_members(home, spec) else ""
-
-
-def _refuse_remote_members(home: Home, spec: Spec, contents: Contents | None) -> None:
-    knows_others = contents is not None and len(contents.peers) > len(store_members(home))
-    if (spec.role.store_address and knows_others) or (contents is None and storepeers.load(home).others):
-        problem = "this store has members on other machines, and rebuilding it would cut them off"
-        raise ClusterError("\n".join([problem, *_remote_advice(home), storepeers.reset_advice(home)]))
-
-
-def _rebuild_from(
-    home: Home,
-    spec: Spec,
-    contents: Contents | None,
-    changes: Mapping[str, bytes | None],
-    progress: Progress,
-    *,
-    rewinds: bool,
-) -> None:
-    source: Path | None = contents.source if contents else None
-    localized = localize.changes(contents.values, spec, home) if contents else {}
-    storepeers.save(home, storepeers.Record(storepeers.load(home).others))
-    if aside := datadirs.rebuild(home, spec, source, {**localized, **changes}, rewinds=rewinds):
-        progress.done(f"rebuilt the store; its previous data is kept in {aside}")
-
-
-@contextlib.contextmanager
-def _store_stopped(home: Home, members: list[str]) -> Iterator[bool]:
-    """Keep the members stopped during the block, and yield whether the cluster is running. Its pods keep running."""
-    with provider_of(home).stopped(members) as is_running:
-        yield is_running
-    if not is_running:
-        return
-    for _ in wait.attempts(_START_TIMEOUT, _POLL_INTERVAL):
-        if all(asyncio.run(_answers(home, member)) for member in members):
-            return
-    raise ClusterError(f"the store was rebuilt, but does not answer; see the logs in {home.logs}{disk.hint(home)}")
 
 
 def answering_member(home: Home, spec: Spec) -> str:
     """Return a member that is running and part of a quorum; empty if there is none."""
     running = (member for member in store_members(home) if _is_alive(home, member))
-    return next((member for member in running if asyncio.run(_answers(home, member))), "")
-
-
-async def _answers(home: Home, member: str) -> bool:
-    try:
-        async with snapshots.store(home, member) as client:
-            await client.json("POST", "/v3/kv/range", body={"key": "AA=="})
-    except (ApiError, TransportError):
-        return False
-    return True
+    return next((member for member in running if asyncio.run(_members.answers(home, member))), "")

@@ -6,11 +6,15 @@ A restore never starts a cluster. For a stopped one it leaves a record, which th
 import asyncio
 import contextlib
 import signal
-from collections.abc import Callable, Mapping
+import tempfile
+from collections.abc import Callable, Collection, Mapping
+from pathlib import Path
 
 import orjson
 
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import replicas, verify
 from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import localize
@@ -19,19 +23,36 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
-NOT_VERIFIED = "the restored workloads are not verified: once the cluster has started, run mk8s why"
+_RECHECK_TIMEOUT = 10.0
+_CONTROLLERS = tuple(
+    f"/registry/{name}/" for name in ("deployments", "replicasets", "statefulsets", "daemonsets", "controllers")
+)
 _PODS = "/registry/pods/"
 _NODE_LEASES = "/registry/leases/kube-node-lease/"
 _STOPPED_CODES = (0, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
 
 
-def verify_now(saved: Mapping[str, bytes], spec: Spec, home: Home, progress: Progress) -> Phase:
-    """Return the phase that waits for the ``saved`` workloads in a running cluster."""
+def verify_now(
+    saved: Mapping[str, bytes],
+    spec: Spec,
+    home: Home,
+    progress: Progress,
+    *,
+    keys: Collection[str],
+    deleted: Collection[str],
+) -> Phase:
+    """Return the phase that waits for the ``saved`` workloads in a running cluster.
+
+    ``keys`` are restored singly, with their saved status. Those that were ``deleted`` have lost their containers.
+    """
 
     def wait() -> None:
         pods = _pods(saved, spec, home)
         with_kubelet = (pod for pod in pods if _NODE_LEASES + pod["spec"]["nodeName"] in saved)
-        asyncio.run(replicas.await_ready(home, replicas.expected(filter(replicas.is_ready, with_kubelet)), progress))
+        stale = _pods({key: saved[key] for key in deleted}, spec, home)
+        before = replicas.expected(filter(replicas.is_ready, with_kubelet), stale)
+        before["ready"] |= _ready_replicas(saved, keys, spec, home)
+        asyncio.run(replicas.await_ready(home, before, progress))
 
     return Phase("verify-workloads", "wait for the workloads that were ready when saved", wait, changes_cluster=False)
 
@@ -42,22 +63,78 @@ def verify_later(write_record: Callable[[], None]) -> Phase:
     return Phase("record-workloads", description, write_record, changes_cluster=False)
 
 
-def record(saved: Mapping[str, bytes], spec: Spec, home: Home) -> None:
+def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[str] = ()) -> None:
     """Have the next ``up`` wait for the ``saved`` workloads of this machine. The other machines may be gone."""
     pods = _pods(saved, spec, home)
     local = (pod for pod in pods if pod["spec"]["nodeName"] in spec.node_names)
     ready = (pod for pod in local if replicas.is_ready(pod) or _was_ready_until_stopped(pod))
-    statefile.write(home.unverified_restore, orjson.dumps(replicas.expected(ready, stale=pods)))
+    before = replicas.expected(ready, stale=pods)
+    before["ready"] |= _ready_replicas(saved, keys, spec, home)
+    statefile.write(home.unverified_restore, orjson.dumps(before))
 
 
-def verify_recorded(home: Home, progress: Progress) -> None:
-    """Verify a :func:`record` in the started cluster, once. A failure raises ClusterError, and stops nothing."""
-    before: verify.Baseline = orjson.loads(home.unverified_restore.read_bytes())
-    home.unverified_restore.unlink()
-    if before["ready"]:
-        asyncio.run(replicas.await_ready(home, before, progress))
-        progress.done("the restored workloads are ready")
-        verify.probe_nodes(home, progress)
+def record_from_volume(home: Home, progress: Progress) -> None:
+    """Give ``up`` the record that a restore in Compose's toolbox has left. No ``up`` starts a clone's cluster."""
+    from minik8s.cluster.operations.recovery import _composerestore
+
+    if not (home.exists() and _composerestore.take_record(home, home.unverified_restore)):
+        progress.note("the restored workloads are not verified: once the cluster has started, run mk8s why")
+
+
+def verify_pending(home: Home, progress: Progress) -> Phase:
+    """Return the phase that verifies a :func:`record`, if there is one, after another command than ``up``."""
+
+    def in_directory() -> None:
+        if home.unverified_restore.exists():
+            verify_recorded(home, progress)
+
+    def in_volume() -> None:
+        from minik8s.cluster.operations.recovery import _composerestore
+
+        with tempfile.TemporaryDirectory() as scratch:
+            if _composerestore.take_record(home, file := Path(scratch, "record")):
+                verify_recorded(home, progress, file)
+
+    run = in_directory if home.exists() else in_volume
+    return Phase("verify-restore", "wait for the workloads of a preceding restore", run, changes_cluster=False)
+
+
+def verify_recorded(home: Home, progress: Progress, file: Path | None = None) -> None:
+    """Verify a :func:`record` in the started cluster. It stays until its workloads are ready or deleted.
+
+    The first failure raises ClusterError, and stops nothing. Since the user may be unable to mend it, later calls wait
+    briefly, and only warn.
+    """
+    file = file or home.unverified_restore
+    before = orjson.loads(file.read_bytes())
+    has_failed = before.get("failed", False)
+    are_ready = False
+    try:
+        if before["ready"]:
+            asyncio.run(replicas.await_ready(home, before, progress, timeout=_RECHECK_TIMEOUT if has_failed else None))
+            are_ready = True
+            progress.done("the restored workloads are ready")
+            verify.probe_nodes(home, progress)
+    except ClusterError as error:
+        if not has_failed:
+            statefile.write(file, orjson.dumps(before | {"failed": True}))
+            raise
+        progress.note(f"since the restore, {error}")
+        if not are_ready:
+            return
+    file.unlink()
+
+
+def _ready_replicas(saved: Mapping[str, bytes], keys: Collection[str], spec: Spec, home: Home) -> dict[str, int]:
+    """Count the ready pods of the controllers among ``keys`` by their saved status: the pods are not restored."""
+    counts = {}
+    controllers = {key: saved[key] for key in keys if key.startswith(_CONTROLLERS)}
+    for value in localize.as_json(controllers, spec, home).values():
+        with contextlib.suppress(ValueError, LookupError):  # it is encrypted, or has no ready pod
+            owner = orjson.loads(value)
+            if count := owner["status"].get("readyReplicas") or owner["status"]["numberReady"]:
+                counts[f"{owner['kind'].lower()}/{meta.name(owner)} -n {meta.namespace(owner)}"] = count
+    return counts
 
 
 def _pods(saved: Mapping[str, bytes], spec: Spec, home: Home) -> list[Object]:

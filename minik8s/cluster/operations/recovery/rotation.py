@@ -9,7 +9,6 @@ import os
 import shutil
 import tempfile
 from base64 import b64decode
-from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 
@@ -18,21 +17,20 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.machines import adoption, controlplanes, sharedsettings, store, storepeers
+from minik8s.cluster.machines import adoption, controlplanes, store, storepeers
 from minik8s.cluster.operations._phases import lifecycle, runner, verify
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import keyobjects
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import _livestore, datadirs, repair
+from minik8s.cluster.operations.recovery import datadirs, restored, storevalues
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Compose, Worker
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, TransportError
 
@@ -60,26 +58,26 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
     home = journal.home
     provider = provider_of(home)
     spec = provider.spec
-    match spec.role, spec.layout:
-        case Worker(), _:
-            raise ClusterError("this machine is a worker: run this command on a control plane")
-        case _, Compose() if provider.is_beside_data:  # in the toolbox of the phase "keys" below
-            distribute = Phase("distribute", "hand the keys to the containers", provider.distribute_credentials)
-            return [*_key_phases(home, spec, progress), distribute]
-        case _, Compose():
-            restart = [
-                Phase("stop", _STOP, partial(_stop_containers, home, progress), check=_require_outside_containers),
-                Phase("keys", "replace the keys, and what derives from them", partial(_replace_in_toolbox, home)),
-                Phase("start", _START, provider.start_containers),
-            ]
-        case _:
-            restart = [
-                Phase("stop", _STOP, partial(lifecycle.stop, home, progress)),
-                *_key_phases(home, spec, progress),
-                Phase("start", _START, partial(lifecycle.start, home, progress)),
-            ]
+    if spec.is_worker:
+        raise ClusterError("this machine is a worker: run this command on a control plane")
+    if not provider.is_beside_data:
+        restart = [
+            Phase("stop", _STOP, partial(_stop_containers, home, progress), check=_require_outside_containers),
+            Phase("keys", "replace the keys, and what derives from them", partial(_replace_in_toolbox, home)),
+            Phase("start", _START, provider.start_containers),
+        ]
+    elif spec.uses_compose:  # in the toolbox of the phase "keys" above
+        distribute = Phase("distribute", "hand the keys to the containers", provider.distribute_credentials)
+        return [*_key_phases(home, spec, progress), distribute]
+    else:
+        restart = [
+            Phase("stop", _STOP, partial(lifecycle.stop, home, progress)),
+            *_key_phases(home, spec, progress),
+            Phase("start", _START, partial(lifecycle.start, home, progress)),
+        ]
     if spec.role.store_address or storepeers.load(home).others:
         restart.insert(0, _parting_phase(home, spec))
+    resumes_without_up = not (provider.is_beside_data or provider.is_running())
     return [
         *restart,
         Phase("tokens", "have the remaining tokens signed again", lambda: asyncio.run(_reissue_tokens(home))),
@@ -91,13 +89,13 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
         ),
         verify.workloads(journal, progress),
         verify.traffic(journal, progress),
+        *([restored.verify_pending(home, progress)] if resumes_without_up else []),
     ]
 
 
 def _key_phases(home: Home, spec: Spec, progress: Progress) -> list[Phase]:
     """Return the phases for a stopped cluster. No join token is left by the time that there is a new key."""
-    read = repair.store_reader(home, spec)
-    write = partial(_write_external if spec.has_external_etcd else _write_local, home, spec)
+    read, write = storevalues.access(home, spec)
 
     def require_store() -> None:
         datadirs.finish_rebuild(home)
@@ -115,27 +113,6 @@ def _key_phases(home: Home, spec: Spec, progress: Progress) -> list[Phase]:
         Phase("keys", "replace the three CAs and the service-account key", partial(_replace_keys, home, progress)),
         Phase("derive", "write the new CAs and tokens into ConfigMaps and Secrets", derive),
     ]
-
-
-def _write_local(home: Home, spec: Spec, changes: Mapping[str, bytes | None]) -> Path | None:
-    """Rebuild the store with ``changes``, and return where its previous data is kept."""
-    source = repair.newest_of_quorum(home, spec).source
-    storepeers.save(home, storepeers.Record())
-    return datadirs.rebuild(home, spec, source, changes, rewinds=True)
-
-
-def _write_external(home: Home, spec: Spec, changes: Mapping[str, bytes | None]) -> Path | None:
-    async def write() -> None:
-        url = await sharedsettings.answering_url(spec, home)
-        try:
-            async with sharedsettings.store_client(spec, home, url) as client:
-                await _livestore.apply(client, changes)
-        except (ApiError, TransportError) as error:
-            raise ClusterError(f"cannot write to the etcd at {url}: {error}") from None
-        await sharedsettings.take_over(spec, home, ())
-
-    asyncio.run(write())
-    return None
 
 
 def _replace_keys(home: Home, progress: Progress) -> None:

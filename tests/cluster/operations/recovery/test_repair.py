@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import status
-from minik8s.cluster.operations.recovery import backup, datadirs, repair, snapshots
+from minik8s.cluster.operations.recovery import backup, datadirs, repair, snapshotrestore, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -91,7 +91,7 @@ def test_a_corrupt_object_is_named_and_deleted_or_restored(tmp_path: Path, is_re
     flip_a_bit(database(home))
     assert f"mk8s store delete {KEY}" in problems(home)
     if is_restored:
-        repair.restore_snapshot(home, {KEY: VALUE, f"{KEY}-not": VALUE}, [KEY], QUIET)
+        snapshotrestore.restore_snapshot(home, {KEY: VALUE, f"{KEY}-not": VALUE}, [KEY], QUIET)
     else:
         repair.delete(home, [KEY], QUIET)
     assert stored(home) == ({KEY: VALUE} if is_restored else {})
@@ -107,7 +107,7 @@ def test_a_missing_store_does_not_start_and_takes_a_snapshot(tmp_path: Path) -> 
     shutil.rmtree(home.path / "etcd")
     with pytest.raises(ClusterError, match="the store's data is missing"):
         repair.prepare(home, Spec.load(home), QUIET)
-    repair.restore_snapshot(home, {KEY: VALUE}, [], QUIET)
+    snapshotrestore.restore_snapshot(home, {KEY: VALUE}, [], QUIET)
     assert stored(home) == {KEY: VALUE}
 
 
@@ -134,7 +134,7 @@ def test_a_damaged_snapshot_is_refused_and_can_be_removed(tmp_path: Path, conten
 @pytest.mark.parametrize(
     "command",
     [
-        lambda home: repair.restore_snapshot(home, {KEY: VALUE}, [], QUIET),
+        lambda home: snapshotrestore.restore_snapshot(home, {KEY: VALUE}, [], QUIET),
         lambda home: backup.save(home, home.path.parent / "saved.tgz", QUIET),
     ],
     ids=["snapshot restore", "backup save"],

@@ -1,4 +1,4 @@
-"""Which workloads a restore waits for."""
+"""Which workloads a restore, or a switch of kubelets, waits for."""
 
 import json
 from types import SimpleNamespace
@@ -7,12 +7,15 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from minik8s.cluster import ClusterError, deadline
-from minik8s.cluster.operations._phases import verify
+from minik8s.cluster.operations._phases import kubeletswitch, verify
+from minik8s.cluster.operations._phases.journal import journal_of_up
 from minik8s.cluster.operations.recovery import restored
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
+QUIET = Progress(quiet=True)
+POD = "/registry/pods/shop/web-1"
 BEFORE, STARTED, LATER = (f"2027-01-01T00:0{minute}:00Z" for minute in range(3))
 
 
@@ -31,6 +34,31 @@ def pod(container="old", *, node="node-1", exit_code=None, ready_changed=LATER):
     }
 
 
+def controller(replicas):
+    return {"metadata": {"name": "web", "namespace": "shop"}, "spec": {"replicas": replicas}}
+
+
+@pytest.fixture
+def home(tmp_path):
+    home = Home("demo", tmp_path)
+    home.create()
+    return home
+
+
+@pytest.fixture
+def items(monkeypatch):
+    """The objects that the API lists, by resource."""
+    items = {}
+    client = MagicMock()
+    client.__aenter__.return_value.resource = lambda _, plural: SimpleNamespace(
+        list=AsyncMock(return_value={"items": items.get(plural, [])})
+    )
+    monkeypatch.setattr(verify, "admin_client", lambda _: client)
+    monkeypatch.setattr(verify, "probe_nodes", MagicMock())
+    monkeypatch.setattr(deadline, "STALL_TIMEOUT", -1)
+    return items
+
+
 @pytest.mark.parametrize(
     ("saved", "present", "replicas", "is_missing"),
     [
@@ -44,24 +72,61 @@ def pod(container="old", *, node="node-1", exit_code=None, ready_changed=LATER):
         pytest.param(pod(exit_code=1), [], 1, False, id="crashed"),
     ],
 )
-def test_the_first_start_names_what_did_not_return(tmp_path, monkeypatch, saved, present, replicas, is_missing):
-    home = Home("demo", tmp_path)
-    home.create()
-    owner = {"metadata": {"name": "web", "namespace": "shop"}, "spec": {"replicas": replicas}}
-    items = {"pods": present, "replicasets": [owner]}
-    client = MagicMock()
-    client.__aenter__.return_value.resource = lambda _, plural: SimpleNamespace(
-        list=AsyncMock(return_value={"items": items.get(plural, [])})
-    )
-    monkeypatch.setattr(verify, "admin_client", lambda _: client)
-    monkeypatch.setattr(verify, "probe_nodes", MagicMock())
-    monkeypatch.setattr(deadline, "STALL_TIMEOUT", -1)
-    values = {"/registry/pods/shop/web-1": json.dumps(saved).encode(), "/registry/pods/shop/corrupt": b"{"}
-    restored.record(values, Spec("demo"), home)
+def test_the_first_start_names_what_did_not_return(home, items, saved, present, replicas, is_missing):
+    items.update(pods=present, replicasets=[controller(replicas)])
+    restored.record({POD: json.dumps(saved).encode(), "/registry/pods/shop/corrupt": b"{"}, Spec("demo"), home)
 
     if is_missing:
         with pytest.raises(ClusterError, match="mk8s why replicaset/web -n shop"):
-            restored.verify_recorded(home, Progress(quiet=True))
+            restored.verify_recorded(home, QUIET)
     else:
-        restored.verify_recorded(home, Progress(quiet=True))
+        restored.verify_recorded(home, QUIET)
+    assert home.unverified_restore.exists() == is_missing
+
+
+def test_a_missing_workload_outlasts_ctrl_c_fails_once_and_is_named_until_it_is_deleted(home, items, monkeypatch):
+    items["replicasets"] = [controller(1)]
+    restored.record({POD: json.dumps(pod()).encode()}, Spec("demo"), home)
+    with monkeypatch.context() as patch:
+        patch.setattr(verify, "admin_client", MagicMock(side_effect=KeyboardInterrupt))
+        with pytest.raises(KeyboardInterrupt):
+            restored.verify_recorded(home, QUIET)
+    with pytest.raises(ClusterError):
+        restored.verify_recorded(home, QUIET)
+
+    monkeypatch.setattr(restored, "_RECHECK_TIMEOUT", -1)
+    progress = MagicMock()
+    restored.verify_recorded(home, progress)
+    assert "mk8s why replicaset/web" in progress.note.call_args.args[0]
+
+    items.clear()
+    restored.verify_recorded(home, QUIET)
     assert not home.unverified_restore.exists()
+
+
+def test_a_deployment_that_is_restored_alone_must_get_its_pods(home, items):
+    key = "/registry/deployments/shop/web"
+    saved = controller(1) | {"kind": "Deployment", "status": {"readyReplicas": 1}}
+    phase = restored.verify_now({key: json.dumps(saved).encode()}, Spec("demo"), home, QUIET, keys=[key], deleted=[key])
+    items["deployments"] = [saved]
+    with pytest.raises(ClusterError, match="mk8s why deployment/web -n shop"):
+        phase.run()
+
+    items["pods"] = [new := pod()]
+    new["metadata"]["labels"] = {"pod-template-hash": "abc"}
+    new["metadata"]["ownerReferences"][0]["name"] = "web-abc"
+    phase.run()
+
+
+def test_after_a_switch_of_kubelets_a_pod_needs_a_new_container_or_lacks_its_image(home, items):
+    items.update(pods=[waiting := pod()], replicasets=[controller(1)])
+    progress = Progress(quiet=True)
+    progress.note = MagicMock()
+    phase = kubeletswitch.verification(["node-1"], journal_of_up(home), progress)
+    phase.check()
+    with pytest.raises(ClusterError, match="mk8s why replicaset/web"):
+        phase.run()
+
+    waiting["status"] = {"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]}
+    phase.run()
+    assert "replicaset/web" in progress.note.call_args.args[0]
