@@ -1,4 +1,4 @@
-"""The scenarios of ``test_operations`` that change a cluster's nodes and machines.
+"""The scenarios of ``test_operations`` that create a cluster, or change its nodes and machines.
 
 Each prepares the cluster, and yields the machine on which the command runs with its arguments. Then it checks what
 only its operation can get wrong, and takes the node away again.
@@ -75,6 +75,17 @@ def join_again(cluster, lan):
             yield second, arguments
 
 
+@contextlib.contextmanager
+def create(cluster, lan):
+    new = OnLan(lan, "second", cluster.parent.with_name("new"))
+    try:
+        yield new, ["up"]
+        new.up()
+        new.assert_healthy()
+    finally:
+        new.down("--purge")
+
+
 #: Name -> the scenario and its phases. The joins come last, since a token gives the other operations more phases.
 SCENARIOS = {
     "node-add": (add_node, "add"),
@@ -82,4 +93,5 @@ SCENARIOS = {
     "join": (join, "directory,register,start"),
     "join-again": (join_again, "directory,renew,stop,start,verify-workloads"),
     "join-control-plane": (join_control_plane, "directory,register,start"),
+    "create": (create, "launch,wait"),
 }

@@ -1,6 +1,6 @@
-"""Runs ``mk8s ARGUMENTS``, and fails or is killed once a phase has done its work.
+"""Runs ``mk8s ARGUMENTS``, and fails, is killed or gets Ctrl-C once a phase has done its work.
 
-python -m tests.e2e.faultyphase fail|kill PHASE ALL,THE,PHASES ARGUMENTS...
+python -m tests.e2e.faultyphase fail|kill|interrupt PHASE ALL,THE,PHASES ARGUMENTS...
 
 An empty list of phases is not checked.
 """
@@ -26,6 +26,8 @@ def inject(fault, target, expected):
             print(INJECTED, flush=True)
             if fault == "kill":
                 os.kill(os.getpid(), signal.SIGKILL)
+            if fault == "interrupt":  # as a terminal does
+                os.killpg(0, signal.SIGINT)
             raise ClusterError(f"{target} failed")
 
         return dataclasses.replace(phase, run=faulty) if phase.name == target else phase
@@ -39,6 +41,9 @@ def inject(fault, target, expected):
 
 
 if __name__ == "__main__":
+    if sys.argv[1] == "interrupt":
+        os.setsid()
+        signal.signal(signal.SIGINT, signal.default_int_handler)  # a script's background job ignores it
     inject(sys.argv[1], sys.argv[2], sys.argv[3])
     del sys.argv[1:4]
     raise SystemExit(main())

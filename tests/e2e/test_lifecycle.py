@@ -202,29 +202,6 @@ def test_busy_api_port_is_an_error_if_explicit_and_otherwise_replaced(mine: Runn
         mine.assert_healthy()
 
 
-def test_interrupted_up_cleans_up(mine: Running) -> None:
-    up = subprocess.Popen(
-        [str(LAUNCHER), "up", "--name", mine.name],
-        env=mine.environment,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        start_new_session=True,
-        # A script's background job ignores SIGINT, and the child would inherit that.
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
-    )
-    eventually(
-        lambda: (mine.home.run / "apiserver-0.pid").exists(), "the API server is being started", 30, interval=0.01
-    )
-    pids = [mine.record(name).pid for name in mine.home.processes_recorded()]
-    os.killpg(up.pid, signal.SIGINT)
-    said, _ = up.communicate(timeout=60)
-    assert up.returncode == 130, said
-    assert "interrupted" in said
-    assert not mine.home.path.exists()
-    assert not [pid for pid in pids if Path(f"/proc/{pid}").exists()]
-
-
 def test_two_clusters_run_side_by_side(mine: Running, another: Running) -> None:
     ups = [
         subprocess.Popen([str(LAUNCHER), "up", "--name", c.name], env=c.environment, stdout=subprocess.PIPE, text=True)

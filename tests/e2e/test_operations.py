@@ -43,6 +43,8 @@ CASES = [
     for phase in phases.split(",")
     for fault in ("fail", "kill")
 ]
+#: Ctrl-C takes the path of a failure, except that it leaves nothing of a new cluster. It is in every sample.
+CTRL_C = pytest.param("create", "launch", "interrupt", id="create-launch-interrupt")
 SEED = os.environ.get("MK8S_OPERATION_FAULTS", "41")
 #: Only a rotation can lock the webhook out, so the sample always has one.
 ROTATIONS = [case for case in CASES if case.id.startswith("rotate-ca")]
@@ -162,8 +164,10 @@ def test_a_rotation_that_an_earlier_release_left_halfway_is_finished(guarded):
     assert guarded.get("configmap", "kube-root-ca.crt")["data"]["ca.crt"] == (guarded.home.pki / "ca.crt").read_text()
 
 
-@pytest.mark.parametrize(("command", "phase", "fault"), CASES if SEED == "all" else SAMPLE)
-def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(guarded, scenario, command, phase, fault):
+@pytest.mark.parametrize(("command", "phase", "fault"), [*(CASES if SEED == "all" else SAMPLE), CTRL_C])
+def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(
+    guarded, lan, scenario, command, phase, fault
+):
     folder = guarded.parent.parent
     flags = guarded.spec.settings.get("flags", {})
     (folder / "cluster.yaml").write_text(json.dumps({"flags": {"apiserver": {"max-requests-inflight": next(_limits)}}}))
@@ -187,7 +191,12 @@ def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(guard
     assert done.returncode
     assert "Traceback" not in done.stderr
     must_repeat = not machine.home.exists() or any("repeat it" in text for text in machine.status()["problems"])
-    if fault == "fail" and not machine.home.path.exists():  # as before a join
+    if fault == "interrupt":
+        assert done.returncode == 130
+        assert "interrupted" in done.stdout + done.stderr
+        assert not machine.home.path.exists()
+        assert subprocess.check_output(["ip", "netns", "pids", lan.namespace(machine.name)]) == b""
+    elif fault == "fail" and not machine.home.path.exists():  # as before a join
         assert machine is not guarded
         assert "the changes were undone" in done.stderr
     elif fault == "fail":
