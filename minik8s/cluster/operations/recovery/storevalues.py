@@ -18,8 +18,9 @@ Writer = Callable[[Mapping[str, bytes | None]], Path | None]
 
 def access(home: Home, spec: Spec) -> tuple[Reader, Writer]:
     """Choose how to read the store, and how to change it once the cluster has stopped and left its other machines."""
-    read, write = (_read_external, _write_external) if spec.has_external_etcd else (_read_local, _write_local)
-    return partial(read, home, spec), partial(write, home, spec)
+    if spec.has_external_etcd:
+        return partial(_read_external, home, spec), partial(_write_external, home, spec)
+    return partial(_read_local, home, spec), partial(_write_local, home, spec)
 
 
 def stored_values(home: Home, spec: Spec) -> Mapping[str, bytes]:
