@@ -95,20 +95,26 @@ def tail_offset(file: BinaryIO, lines: int) -> int:
 
 
 class _Renderer:
-    """Converts CRI log lines to client output, enforcing the byte limit."""
+    """Converts CRI log lines to client output, enforcing the limits on bytes and lines."""
 
     def __init__(self, options: LogOptions) -> None:
         self._options = options
         self._bytes_left = options.limit
+        # The container may write more while its tail is being sent.
+        self._lines_left = None if options.follow else options.tail
         self._partial = {"stdout": False, "stderr": False}
         self._reached_since = options.since <= 0
 
     @property
     def full(self) -> bool:
-        return self._bytes_left is not None and self._bytes_left <= 0
+        return self._lines_left == 0 or (self._bytes_left is not None and self._bytes_left <= 0)
 
     def render(self, line: bytes) -> bytes:
         """Convert one CRI log line, including its newline; return nothing if it is filtered out."""
+        if self._lines_left is not None:
+            if self._lines_left == 0:
+                return b""
+            self._lines_left -= 1
         parts = line.split(b" ", 3)
         if len(parts) < 4:
             return b""  # a line torn by a crash

@@ -44,6 +44,18 @@ async def test_tail_lines_returns_the_last_lines(log: Path) -> None:
     assert await text(log, tailLines="99") == "one\ntwo\nthree\nfour\n"
 
 
+@pytest.mark.parametrize(
+    ("options", "later"),
+    [(LogOptions(tail=1), b""), (LogOptions(tail=6), b"one\n"), (LogOptions(tail=1, follow=True), b"one\ntwo\n")],
+)
+async def test_a_growing_log_exceeds_tail_lines_only_if_followed(log: Path, options: LogOptions, later: bytes) -> None:
+    chunks = read(log, options, lambda: False)
+    assert (await anext(chunks)).endswith(b"four\n")
+    with log.open("a") as file:
+        file.writelines(LINES[:2])
+    assert b"".join([chunk async for chunk in chunks]) == later
+
+
 async def test_since_omits_older_entries(log: Path) -> None:
     assert await text(log, sinceTime="2026-01-01T00:00:02.5Z") == "three\nfour\n"
     assert await text(log, sinceSeconds="1") == ""
