@@ -267,6 +267,8 @@ class Algorithm:
 
         ``all_nodes`` says that they are the whole cluster; the search then resumes where the last one stopped.
         Otherwise the first 420 of 1,000 nodes would fill up while the others stayed empty.
+
+        Raises :class:`FitError` at a fatal rejection.
         """
         total = len(candidates)
         enough = num_feasible_nodes_to_find(total, self._percentage)
@@ -282,6 +284,8 @@ class Algorithm:
             if rejection is None and nominated and node.name in nominated:
                 rejection = self._filter_with_nominated_pods(pod, node)
             if rejection is not None:
+                if rejection.fatal:
+                    raise FitError(len(self.cluster.nodes), {}, conflict=rejection)
                 rejections[node.name] = rejection
                 continue
             feasible.append(node)

@@ -27,7 +27,7 @@ class FitError(Exception):
     - ``rejections``: why each node was rejected, by node name.
     - ``left_out``: the reason and the number of the nodes excluded before filtering.
     - ``narrowed_by``: the names of the plugins that excluded them.
-    - ``conflict``: a PreFilter rejection that applies to all nodes, if any.
+    - ``conflict``: a PreFilter or fatal rejection, which applies to all nodes, if any.
     """
 
     def __init__(

@@ -20,14 +20,18 @@ MAX_SCORE = 100
 
 
 class Rejection:
-    """A filter plugin's reasons for rejecting a node. ``resolvable`` means that preemption could help."""
+    """A filter plugin's reasons for rejecting a node. ``resolvable`` means that preemption could help.
 
-    __slots__ = ("plugin", "reasons", "resolvable")
+    ``fatal`` means that the pod's request is at fault, so the pod gets no other node either.
+    """
 
-    def __init__(self, plugin: str, *reasons: str, resolvable: bool) -> None:
+    __slots__ = ("fatal", "plugin", "reasons", "resolvable")
+
+    def __init__(self, plugin: str, *reasons: str, resolvable: bool, fatal: bool = False) -> None:
         self.plugin = plugin
         self.reasons = reasons
         self.resolvable = resolvable
+        self.fatal = fatal
 
     def __repr__(self) -> str:
         return f"Rejection({self.plugin}: {', '.join(self.reasons)})"

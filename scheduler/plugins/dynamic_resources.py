@@ -115,7 +115,7 @@ class DynamicResources(Plugin):
         if not pod.spec.get("resourceClaims"):
             return None
         from minik8s.apimachinery.cel import OutOfBudget
-        from minik8s.scheduler.plugins.devices.matching import AllocationError
+        from minik8s.scheduler.plugins.devices.matching import AllocationError, InvalidPools
 
         allocator = self._allocator(pod)
         selectors = [
@@ -130,7 +130,7 @@ class DynamicResources(Plugin):
             try:
                 return None if allocator is None or allocator.run(node) else _CANNOT_ALLOCATE
             except AllocationError as error:
-                return Rejection(_NAME, str(error), resolvable=False)
+                return Rejection(_NAME, str(error), resolvable=False, fatal=not isinstance(error, InvalidPools))
             except OutOfBudget:
                 return _TIMED_OUT
 

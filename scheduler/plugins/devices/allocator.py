@@ -14,7 +14,7 @@ from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.scheduler.devices import Amounts, Devices
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.devices import capacity
-from minik8s.scheduler.plugins.devices.matching import AllocationError, SelectorCache
+from minik8s.scheduler.plugins.devices.matching import AllocationError, InvalidPools, SelectorCache
 from minik8s.scheduler.plugins.devices.pools import UPDATED, Counters, Device, Pool, gather
 from minik8s.scheduler.plugins.devices.requests import Constraint, DeviceRequest, constraints, requests
 
@@ -75,7 +75,7 @@ class Allocator:
         except RecursionError:
             raise OutOfBudget("too many devices for one pod") from None
         if not solved and any(pool.problem not in ("", UPDATED) for pool in self._pools):
-            raise AllocationError("invalid resource pools were encountered")
+            raise InvalidPools("invalid resource pools were encountered")
         return self._allocated if solved else []
 
     def _prepare_claim(self, claim: int) -> None:

@@ -16,6 +16,10 @@ class AllocationError(Exception):
     """The claims cannot be allocated until they, their classes or the pools change. The message is upstream's."""
 
 
+class InvalidPools(AllocationError):
+    """A node's pools are invalid. Unlike after other allocation errors, the pod may still get another node."""
+
+
 class SelectorCache:
     """Caches compiled CEL selectors, and their result for each device."""
 

@@ -58,13 +58,23 @@ def test_class_and_claim_selectors_both_apply(machines: DeviceCluster) -> None:
     assert machines.got("one") == ["new"]
 
 
-def test_selector_error_names_the_device(machines: DeviceCluster) -> None:
+def test_selector_error_on_one_node_keeps_the_pod_off_all(machines: DeviceCluster) -> None:
     machines.offer(device("plain"))
+    machines.offer(device("fitting", model="x"), nodeName="b")
     machines.claim("one", asks(selectors=[cel(f'device.attributes["{DRIVER}"].model == "x"')]))
     assert (
-        "1 claim default/one: selector #0 on device gpu.example.com/a/plain: CEL runtime error: no such key: model"
+        "claim default/one: selector #0 on device gpu.example.com/a/plain: CEL runtime error: no such key: model"
         in machines.why("one")
     )
+
+
+def test_invalid_pool_rules_out_only_its_node(machines: DeviceCluster) -> None:
+    machines.offer(device("twice"), count=2)
+    machines.offer(device("twice"), count=2, part=1)
+    machines.claim("one")
+    assert "1 invalid resource pools were encountered" in machines.why("one")
+    machines.offer(device("sound"), nodeName="b")
+    assert machines.got("one") == ["sound"]
 
 
 def test_allocator_backtracks_when_a_later_request_finds_no_device(machines: DeviceCluster) -> None:
