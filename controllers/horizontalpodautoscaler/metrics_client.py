@@ -5,7 +5,8 @@ Amounts are milli-units. A malformed adapter response raises :class:`MetricsUnav
 """
 
 import re
-from typing import Any, NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple, TypeVar
 
 from minik8s.apimachinery import meta, quantity, selectors
 from minik8s.apimachinery.meta import Object
@@ -13,6 +14,7 @@ from minik8s.componentbase.flags import duration
 from minik8s.controllers.horizontalpodautoscaler.calculator import MetricsUnavailable, PodMetric
 from minik8s.kubeclient import ApiError, Client, TransportError
 
+_T = TypeVar("_T")
 _CUSTOM = "/apis/custom.metrics.k8s.io"
 _EXTERNAL = "/apis/external.metrics.k8s.io/v1beta1"
 #: Default metric window, in seconds.
@@ -41,26 +43,23 @@ class MetricsClient:
         """Fetch resource usage per pod, or for one container of each. Pods with incomplete metrics are omitted."""
         error_prefix = f"unable to get metrics for resource {name}: unable to fetch metrics from resource metrics API"
         path = f"/apis/metrics.k8s.io/v1beta1/namespaces/{namespace}/pods"
-        items = await self._items(path, error_prefix, labelSelector=selector)
-        by_pod = {}
-        for item in items:
-            value = _pod_usage(item, name, container)
-            if value is not None:
-                by_pod[meta.name(item)] = PodMetric(value, meta.parse_time(item["timestamp"]), duration(item["window"]))
+        items = await self._items(path, error_prefix, lambda i: _pod_usage(i, name, container), labelSelector=selector)
         if not items:
             raise MetricsUnavailable(
                 f"unable to get metrics for resource {name}: no metrics returned from resource metrics API"
             )
-        return by_pod
+        return {pod: usage for pod, usage in items if usage is not None}
 
     async def pods(self, metric: Metric, namespace: str, selector: str) -> dict[str, PodMetric]:
         """Fetch a custom metric of each pod that ``selector`` matches."""
         error_prefix = f"unable to get metric {metric.name}: unable to fetch metrics from custom metrics API"
         path = f"{await self._custom_api_path(error_prefix)}/namespaces/{namespace}/pods/*/{_segment(metric.name)}"
-        items = await self._items(path, error_prefix, labelSelector=selector, metricLabelSelector=metric.selector)
+        items = await self._items(
+            path, error_prefix, _pod_sample, labelSelector=selector, metricLabelSelector=metric.selector
+        )
         if not items:
             raise MetricsUnavailable(f"unable to get metric {metric.name}: no metrics returned from custom metrics API")
-        return {item["describedObject"]["name"]: _parse_sample(item) for item in items}
+        return dict(items)
 
     async def object(self, metric: Metric, namespace: str, resource: str, name: str) -> int:
         """Fetch a custom metric of one object. ``resource`` is like ``ingresses.networking.k8s.io``, ``services`` or
@@ -72,20 +71,20 @@ class MetricsClient:
         else:
             object_path = f"{namespace}/{resource}/{_segment(name)}"
         path = f"{await self._custom_api_path(error_prefix)}/namespaces/{object_path}/{_segment(metric.name)}"
-        items = await self._items(path, error_prefix, metricLabelSelector=metric.selector)
+        items = await self._items(path, error_prefix, _parse_sample, metricLabelSelector=metric.selector)
         if len(items) != 1:
             raise MetricsUnavailable(f"{error_prefix}: {len(items)} values for one object")
-        return _parse_sample(items[0]).value
+        return items[0].value
 
     async def external(self, metric: Metric, namespace: str) -> int:
         """Fetch an external metric, summed over all series that its selector matches."""
         failure = f"unable to get external metric {namespace}/{metric.name}"
         error_prefix = f"{failure}: unable to fetch metrics from external metrics API"
         path = f"{_EXTERNAL}/namespaces/{namespace}/{_segment(metric.name)}"
-        items = await self._items(path, error_prefix, labelSelector=metric.selector)
+        items = await self._items(path, error_prefix, _parse_sample, labelSelector=metric.selector)
         if not items:
             raise MetricsUnavailable(f"{failure}: no metrics returned from external metrics API")
-        return sum(_parse_sample(item).value for item in items)
+        return sum(item.value for item in items)
 
     async def _custom_api_path(self, error_prefix: str) -> str:
         """Return the base path of the custom metrics API in the version that the adapter prefers."""
@@ -95,15 +94,12 @@ class MetricsClient:
         except (KeyError, TypeError) as error:
             raise MetricsUnavailable(f"{error_prefix}: malformed response: {error!r}") from None
 
-    async def _items(self, path: str, error_prefix: str, **params: str) -> list[Object]:
+    async def _items(self, path: str, error_prefix: str, parse: Callable[[Object], _T], **params: str) -> list[_T]:
         response = await self._get(path, error_prefix, **params)
         try:
-            items = list(response.get("items") or ())
-            for item in items:
-                _validate_item(item)
+            return [parse(item) for item in response.get("items") or ()]
         except (TypeError, KeyError, ValueError, AttributeError) as error:
             raise MetricsUnavailable(f"{error_prefix}: malformed response: {error!r}") from None
-        return items
 
     async def _get(self, path: str, error_prefix: str, **params: str) -> Any:
         try:
@@ -118,20 +114,14 @@ def _segment(name: str) -> str:
     return name
 
 
-def _validate_item(item: Object) -> None:
-    """Raise an error if a metrics item is malformed. ``str.encode`` raises TypeError for a name that is no string."""
-    if "value" in item:
-        _parse_sample(item)
-        if "describedObject" in item:
-            str.encode(item["describedObject"]["name"])
-    else:
-        str.encode(item["metadata"]["name"])
-        meta.parse_time(item["timestamp"])
-        duration(item["window"])
-        for container in item["containers"]:
-            str.encode(container["name"])
-            for amount in container["usage"].values():
-                quantity.milli(amount)
+def _name(reference: Object) -> str:
+    if not isinstance(reference["name"], str):
+        raise TypeError("a name must be a string")
+    return reference["name"]
+
+
+def _pod_sample(item: Object) -> tuple[str, PodMetric]:
+    return _name(item["describedObject"]), _parse_sample(item)
 
 
 def _parse_sample(item: Object) -> PodMetric:
@@ -140,9 +130,10 @@ def _parse_sample(item: Object) -> PodMetric:
     return PodMetric(quantity.milli(item["value"]), timestamp, _DEFAULT_WINDOW if window is None else float(window))
 
 
-def _pod_usage(item: Object, resource: str, container: str) -> int | None:
-    """Return the usage of one container, or of all if ``container`` is empty. None means that data is missing."""
+def _pod_usage(item: Object, resource: str, container: str) -> tuple[str, PodMetric | None]:
+    """Return a pod's name, and the usage of one container or, for "", of all. None means that data is missing."""
+    name = _name(item["metadata"])
     used = [c["usage"].get(resource) for c in item["containers"] if container in ("", c["name"])]
     if not used or None in used:
-        return None
-    return sum(quantity.milli(amount) for amount in used if amount is not None)
+        return name, None
+    return name, PodMetric(sum(map(quantity.milli, used)), meta.parse_time(item["timestamp"]), duration(item["window"]))

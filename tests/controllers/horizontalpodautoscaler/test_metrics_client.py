@@ -55,10 +55,29 @@ async def test_fetches_resource_usage_of_one_container_per_pod() -> None:
     assert await sources(Adapter(pod)).resource("memory", "", "shop", "") == {}
 
 
-@pytest.mark.parametrize("item", [None, {}, {"value": "lots"}, {"value": "1", "describedObject": {"name": 1}}, []])
-async def test_malformed_metric_item_is_rejected(item: Any) -> None:
-    with pytest.raises(MetricsUnavailable, match="malformed response"):
-        await sources(Adapter(item)).external(Metric("queue", ""), "shop")
+SAMPLE = {"value": "1"}
+USAGE = {
+    "metadata": {"name": "web"},
+    "timestamp": AT,
+    "window": "15s",
+    "containers": [{"name": "a", "usage": {"cpu": "1"}}],
+}
+HITS = Metric("hits", "")
+
+
+@pytest.mark.parametrize(
+    ("method", "arguments", "items"),
+    [
+        ("resource", ("cpu", "", "shop", ""), [SAMPLE, USAGE | {"window": None}, USAGE | {"metadata": {"name": 1}}]),
+        ("pods", (HITS, "shop", ""), [USAGE, SAMPLE, SAMPLE | {"describedObject": {"name": 1}}]),
+        ("object", (HITS, "shop", "services", "web"), [USAGE]),
+        ("external", (HITS, "shop"), [USAGE]),
+    ],
+)
+async def test_malformed_metric_item_is_rejected(method: str, arguments: Any, items: list[Any]) -> None:
+    for item in (None, {}, [], {"value": "lots"}, *items):
+        with pytest.raises(MetricsUnavailable, match="malformed response"):
+            await getattr(sources(Adapter(item)), method)(*arguments)
 
 
 @pytest.mark.parametrize("name", ["..", "a/b", "a?b", "a%2fb", ""])
