@@ -208,6 +208,11 @@ CONTROLLERS: tuple[ControllerDescriptor, ...] = (
         "pv-protection",
     ),
     ControllerDescriptor(
+        "volumeattributesclass-protection-controller",
+        "volumeprotection:VACProtectionController",
+        ("storage.k8s.io/v1/volumeattributesclasses",),
+    ),
+    ControllerDescriptor(
         "serviceaccount-token-controller",
         "serviceaccounttokens:TokensController",
         ("v1/secrets", "v1/serviceaccounts"),

@@ -1,11 +1,12 @@
-"""Finalizers that block the deletion of claims and volumes while they are in use, and a claim's ``Unused``
-condition. Upstream: ``pvcprotection`` and ``pvprotection``.
+"""Finalizers that block the deletion of claims, volumes and VolumeAttributesClasses while they are in use, and a
+claim's ``Unused`` condition. Upstream: ``pvcprotection``, ``pvprotection`` and ``vacprotection``.
 """
 
 import logging
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, has_finalizer
+from minik8s.apimachinery.resourcequota import attributes_classes
 from minik8s.apimachinery.volumes import claims_of
 from minik8s.controllers import pods
 from minik8s.controllers._finalizers import add_finalizer, remove_finalizer
@@ -16,6 +17,7 @@ from minik8s.kubeclient.informer import key_of
 log = logging.getLogger(__name__)
 CLAIM_FINALIZER = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER = "kubernetes.io/pv-protection"
+_CLASS_FINALIZER = "kubernetes.io/vac-protection"
 _USED = {"status": "False", "reason": "PodUsingPVC", "message": "A pod is currently referencing this PVC"}
 _UNUSED = {"status": "True", "reason": "NoPodsUsingPVC", "message": "No pods are currently referencing this PVC"}
 
@@ -131,3 +133,32 @@ class PVProtectionController(BaseController):
             await add_finalizer(self.api, volume, VOLUME_FINALIZER)
         elif (volume.get("status") or {}).get("phase") != "Bound":
             await remove_finalizer(self.api, volume, VOLUME_FINALIZER)
+
+
+class VACProtectionController(BaseController):
+    name = "volumeattributesclass-protection-controller"
+    shares_cache = True  # it never modifies a cached object
+    workers = 1
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.classes = self.watch("storage.k8s.io/v1", "volumeattributesclasses")
+        self.claims = self.watch("v1", "persistentvolumeclaims")
+        self.volumes = self.watch("v1", "persistentvolumes")
+        self.api = self.client.resource("storage.k8s.io/v1", "volumeattributesclasses")
+        self.classes.on_any(lambda attributes_class: self.queue.add(key_of(attributes_class)))
+        self.claims.on_any(self._enqueue_terminating)
+        self.volumes.on_any(self._enqueue_terminating)
+
+    def _enqueue_terminating(self, _changed: Object) -> None:
+        for attributes_class in filter(meta.is_deleting, self.classes.list()):
+            self.queue.add(key_of(attributes_class))
+
+    async def reconcile(self, key: str) -> None:
+        attributes_class = self.classes.get(key)
+        if attributes_class is None:
+            return
+        if not meta.is_deleting(attributes_class):
+            await add_finalizer(self.api, attributes_class, _CLASS_FINALIZER)
+        elif not any(key in attributes_classes(obj) for obj in (*self.claims.list(), *self.volumes.list())):
+            await remove_finalizer(self.api, attributes_class, _CLASS_FINALIZER)

@@ -15,6 +15,7 @@ CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 FINALIZERS = {
     "persistentvolumes": "kubernetes.io/pv-protection",
     "persistentvolumeclaims": "kubernetes.io/pvc-protection",
+    "volumeattributesclasses": "kubernetes.io/vac-protection",
 }
 
 

@@ -216,6 +216,12 @@ _RULES: dict[str, tuple[Rule, ...]] = {
         EVENTS,
     ),
     "pv-protection-controller": (may("get list update watch", "persistentvolumes"), EVENTS),
+    "volumeattributesclass-protection-controller": (
+        may(READ, "persistentvolumeclaims"),
+        may(READ, "persistentvolumes"),
+        may("get list update watch", "volumeattributesclasses", "storage.k8s.io"),
+        EVENTS,
+    ),
     "ttl-after-finished-controller": (may("delete get list watch", "jobs", "batch"), EVENTS),
     "root-ca-cert-publisher": (may("create update", "configmaps"), EVENTS),
     "validatingadmissionpolicy-status-controller": (

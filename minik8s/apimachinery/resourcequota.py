@@ -263,10 +263,10 @@ class ClaimEvaluator(Evaluator):
         return used
 
     def in_scope(self, selector: Object, obj: Object) -> bool:
-        return selector.get("scopeName") == "VolumeAttributesClass" and selects(selector, _attributes_classes(obj))
+        return selector.get("scopeName") == "VolumeAttributesClass" and selects(selector, attributes_classes(obj))
 
     def changes_scope(self, old: Object, new: Object) -> bool:
-        return _attributes_classes(old) != _attributes_classes(new)
+        return attributes_classes(old) != attributes_classes(new)
 
     def _storage(self, claim: Object) -> Quantity | None:
         """Return the larger of the claim's requested and allocated storage, rounded up to bytes. They differ after a
@@ -281,11 +281,11 @@ class ClaimEvaluator(Evaluator):
         return larger if rounded == larger else rounded
 
 
-def _attributes_classes(claim: Object) -> list[str]:
-    """Return the VolumeAttributesClasses that a claim requests, has, or is changing to."""
-    status = claim.get("status") or {}
+def attributes_classes(obj: Object) -> list[str]:
+    """Return the VolumeAttributesClasses that a claim or a volume requests, has, or is changing to."""
+    status = obj.get("status") or {}
     names = {
-        claim["spec"].get("volumeAttributesClassName"),
+        obj["spec"].get("volumeAttributesClassName"),
         status.get("currentVolumeAttributesClassName"),
         (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName"),
     }

@@ -17,7 +17,7 @@ _SHARED = (
     "customresourcedefinitions", "apiservices", "mutatingwebhookconfigurations", "validatingwebhookconfigurations",
     "validatingadmissionpolicies", "validatingadmissionpolicybindings", "flowschemas", "prioritylevelconfigurations",
 )  # fmt: skip
-#: Listed differences: the first has no protecting finalizer here, and the second has other columns.
+#: The first is not in the recording, and the second has other columns.
 _LISTED = ("volumeattributesclasses", "csistoragecapacities")
 #: Edits that would take something from other scripts, or set a default for them.
 _SHARED_WORDS = ("odePort", "globalDefault", "is-default", "metadata/name", "involvedObject", "aggregationRule")

@@ -65,7 +65,5 @@
   question: '^endpoints: patch as|^pods: create .*(apparmor|"containerPort": 81)|"format": "nope"'
 - why: a definition's status changes no labels
   question: '^customresourcedefinitions: patch status$'
-- why: no finalizer protects a VolumeAttributesClass that is in use
-  question: '^volumeattributesclasses: (create as a try|delete( as a try| again)?)$'
 - why: other columns
   question: '^csistoragecapacities: print$'

@@ -22,5 +22,6 @@ NOT_COMPARED: dict[str, str] = {
     "device-taint-eviction-controller": "1.34 has only an alpha version of its API",
     "podcertificaterequest-cleaner-controller": "1.34 has only an alpha version of its API",
     "service-cidr-controller": "a ServiceCIDR belongs to no scenario alone: tests/controllers/test_servicecidrs.py has it",
+    "volumeattributesclass-protection-controller": "not recorded: tests/controllers/test_vacprotection.py has it",
     "storage-version-migrator-controller": "1.34 has only an alpha version of its API",
 }
