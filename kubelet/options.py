@@ -1,5 +1,6 @@
 """The kubelet's flags, with upstream's names."""
 
+import os
 import posixpath
 import re
 import socket
@@ -347,7 +348,18 @@ class Options(Connecting, TlsOptions, Logging):
 
 def read(argv: Sequence[str] | None = None) -> Options:
     description = "The node agent: runs the pods that are bound to this node."
-    return parse(Options, argv, "kubelet", description, kinds={"KubeletConfiguration": _config_file_flags})
+    options = parse(Options, argv, "kubelet", description, kinds={"KubeletConfiguration": _config_file_flags})
+    if options.cpu_manager_policy == "static":
+        _warn_of_limit("DisableCPUQuotaWithExclusiveCPUs")
+    if os.environ.get("WATCHDOG_PID") == str(os.getpid()):
+        _warn_of_limit("SystemdWatchdog")
+    return options
+
+
+def _warn_of_limit(gate: str) -> None:
+    from minik8s.componentbase import upstream
+
+    upstream.warn(upstream.limit(gate))
 
 
 def _config_file_flags(document: dict[str, Any]) -> dict[str, str | Path]:

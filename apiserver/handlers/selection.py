@@ -66,6 +66,10 @@ def select(request: Request, strategy: Strategy) -> Selection:
         fields = parse_fields(fields_text)
     except SelectorError as error:
         raise errors.bad_request(str(error)) from None
+    if info.plural == "leases" and "apiserver.kubernetes.io/identity" in labels_text:
+        from minik8s.componentbase import upstream
+
+        request.warnings.append(upstream.limit("APIServerIdentity"))
     fields = fields.transform(strategy.check_field_label)
     if info.name and info.verb == "watch" and not fields.empty:
         selected = (term.value for term in fields.terms if term.equal and term.field == "metadata.name")

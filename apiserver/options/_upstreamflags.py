@@ -33,7 +33,7 @@ def _switches(check: Callable[[str, bool], bool]) -> Callable[[str], str]:
 def _gate_matches(name: str, enabled: bool) -> bool:
     from minik8s.componentbase import upstream
 
-    return upstream.gate_matches(name, enabled)
+    return upstream.check_gate(name, enabled)
 
 
 def _api_matches(name: str, enabled: bool) -> bool:

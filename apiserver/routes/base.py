@@ -91,6 +91,10 @@ class NotFound:
         self._metrics = context.metrics
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        from minik8s.componentbase import upstream
+
+        if limit := upstream.limit_at(scope["path"]):
+            scope[REQUEST].warnings.append(limit)
         await write_response(scope[REQUEST], page_not_found(), self._metrics)
 
 

@@ -24,6 +24,7 @@ from minik8s.kubelet.hollow.shared import Shared
 from minik8s.kubelet.server import connection
 from minik8s.kubelet.server.auth import AuthFilter, Denied
 from minik8s.kubelet.server.logs import BadOptions, LogOptions
+from minik8s.kubelet.server.lookup import not_found
 from minik8s.kubelet.stats.exposition import cadvisor, exposition, kubelet_metrics
 from minik8s.kubelet.stats.sample import NodeUsage, Sample
 
@@ -121,6 +122,7 @@ class _Handlers:
 async def serve(shared: Shared, kubelets: Mapping[str, HollowKubelet], synced: Callable[[], int]) -> None:
     """Serve the running ``kubelets`` until cancelled. ``synced()`` counts the nodes that have started."""
     app = Starlette(routes=_Handlers(shared, kubelets, synced).routes())
+    app.exception_handlers[404] = not_found
     access = AuthFilter(shared.client, "")  # without a name, a caller needs access to every node
 
     async def guarded(scope: Any, receive: Any, send: Any) -> None:

@@ -1,6 +1,8 @@
 """Finds the pod and container that a request names."""
 
+from starlette.exceptions import HTTPException
 from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
 
 from minik8s.apimachinery import v1
 from minik8s.kubelet.container import spec
@@ -35,3 +37,11 @@ def running_container(kubelet: Host, pod: v1.Pod, name: str) -> str:
     if container is None or container.state is not ContainerState.RUNNING:
         raise RequestError(500, f'unable to upgrade connection: container not found ("{name}")')
     return container.id
+
+
+async def not_found(request: Request, error: HTTPException) -> Response:
+    """Answer 404, naming the limit behind it. kubectl shows only the ``Warning`` header, and curl only the body."""
+    from minik8s.componentbase import upstream
+
+    limit = upstream.limit_at(request.scope["path"])
+    return PlainTextResponse(limit or error.detail, 404, {"Warning": f'299 - "{limit}"'} if limit else None)

@@ -31,7 +31,7 @@ from minik8s.kubelet.server.auth import AuthFilter, Denied
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.logs import read as read_log
-from minik8s.kubelet.server.lookup import RequestError, find, running_container
+from minik8s.kubelet.server.lookup import RequestError, find, not_found, running_container
 
 log = logging.getLogger(__name__)
 
@@ -113,6 +113,7 @@ class KubeletServer:
         routes.append(Route("/portForward/{namespace}/{pod}", streams.port_forward(self._kubelet), methods=upgrade))
         routes.append(Route("/run" + container, self._run, methods=["POST"]))
         app = Starlette(routes=routes, exception_handlers={RequestError: _request_error})  # type: ignore[dict-item]
+        app.exception_handlers[404] = not_found
 
         options = self._kubelet.options
         access = AuthFilter(

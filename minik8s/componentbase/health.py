@@ -108,7 +108,9 @@ class HealthServer:
             return 200, self._slis.render(), MEDIA_TYPE
         if path in self._texts:
             return 200, self._texts[path], _PLAIN_TEXT
-        return 404, "Not Found", _PLAIN_TEXT
+        from minik8s.componentbase import upstream
+
+        return 404, upstream.limit_at(path) or "Not Found", _PLAIN_TEXT
 
     async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
         """Handle a request as plain ASGI; a framework for four paths would cost memory in every process."""

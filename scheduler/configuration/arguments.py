@@ -4,6 +4,8 @@ from typing import Annotated, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
+from minik8s.componentbase import upstream
+
 Percentage = Annotated[int, Field(ge=0, le=100)]
 Weight = Annotated[int, Field(ge=1, le=100)]
 
@@ -133,6 +135,13 @@ class PreemptionArguments(_Arguments):
 
 class VolumeBindingArguments(_Arguments):
     bindTimeoutSeconds: Literal[600] = 600
+    shape: list[Point] = []
+
+    @model_validator(mode="after")
+    def _refuse_shape(self) -> Self:
+        if self.shape:
+            raise ValueError(f"shape is not supported: {upstream.limit('StorageCapacityScoring')}")
+        return self
 
 
 #: All plugins that take arguments.

@@ -26,6 +26,10 @@ def pod_warnings(spec: Object, path: str) -> list[str]:
     for volume in spec.get("volumes") or ():
         if "projected" in volume and not all(volume["projected"].get("sources") or ()):
             warnings.append(f"volume {quote(volume['name'])} (Projected) has no sources provided")
+    for field, gate in _missing_features(spec):
+        from minik8s.componentbase import upstream
+
+        warnings.append(f"{path}.{field}: {upstream.limit(gate)}")
     if spec.get("terminationGracePeriodSeconds", 0) < 0:
         detail = "must be >= 0; negative values are invalid and will be treated as 1"
         warnings.append(f"{path}.terminationGracePeriodSeconds: {detail}")
@@ -39,6 +43,21 @@ def name_warnings(obj: Object, use: str) -> list[str]:
     problems = " ".join(names.dns1123_label(obj["metadata"].get("name", "")))
     text = f"this is used in {use}, which can result in surprising behavior; a DNS label is recommended"
     return [f"metadata.name: {text}: [{problems}]"] if problems else []
+
+
+def _missing_features(spec: Object) -> Iterator[tuple[str, str]]:
+    """Yield each field whose value relies on a feature that is missing here, and that feature's gate."""
+    for i, volume in enumerate(spec.get("volumes") or ()):
+        if "hostPath" in volume and "/kubelet/pods-api" in volume["hostPath"].get("path", ""):
+            yield f"volumes[{i}].hostPath", "PodsAPI"
+        for source in volume.get("projected", {}).get("sources") or ():
+            if source.get("clusterTrustBundle", {}).get("signerName") == "kubernetes.io/kube-apiserver-serving":
+                yield f"volumes[{i}].projected", "ClusterTrustBundle"
+    for field in ("initContainers", "containers"):
+        for i, container in enumerate(spec.get(field) or ()):
+            for name in (container.get("resources") or {}).get("limits") or ():
+                if name.startswith("deviceclass.resource.kubernetes.io/"):
+                    yield f"{field}[{i}].resources.limits[{name}]", "DRAExtendedResource"
 
 
 def _placement_warnings(spec: Object) -> Iterator[str]:

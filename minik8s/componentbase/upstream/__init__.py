@@ -11,12 +11,12 @@ declare. A table has sections, each headed ``[STATUS] REASON``:
 An entry is ``FLAG:FIELD=VALUE|VALUE``; each part is optional, and the value ``*`` stands for any. As upstream, a field
 that is zero has its default, unless it is a pointer, written ``*FIELD``. ``include NAME`` adds a shared table.
 
-``gates.txt`` lists feature gates in the same format, as ``on``, ``off`` or ``internal``. The reason says what is
-missing, and how a user learns of it.
+``gates.txt`` lists feature gates in the same format, as ``on``, ``off``, ``internal``, ``partial`` or ``missing``.
 """
 
 import sys
 from collections.abc import Callable, Iterator
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -47,7 +47,7 @@ class Setting(NamedTuple):
     def check(self, name: str, value: str, report: Callable[[str], None] = warn) -> None:
         """Raise Unsupported if ``value`` is refused, and ``report`` it if it is ignored. Messages call it ``name``."""
         if self.flag == "feature-gates" and self.status != "implemented":
-            value = ",".join(_unmatched_gates(value))
+            value = ",".join(_unmatched_gates(value, report))
         if self.status == "implemented" or not value or any(_matches(value, accepted) for accepted in self.values):
             return
         if self.status == "ignored":
@@ -67,7 +67,7 @@ def settings(component: str) -> Iterator[Setting]:
             yield from settings(line.removeprefix("include "))
         elif line.startswith("["):
             status, _, reason = line[1:].partition("]")
-        else:
+        elif not line.startswith("#"):
             for entry in line.split():
                 names, _, values = entry.partition("=")
                 flag, _, field = names.partition(":")
@@ -85,14 +85,41 @@ def gate_matches(name: str, enabled: bool) -> bool:
 
     A gate that changes no API matches both.
     """
-    statuses = ("on" if enabled else "off", "internal")
-    return any(gate.flag == name and gate.status in statuses for gate in settings("gates"))
+    statuses = ("on", "partial") if enabled else ("off", "missing")
+    return any(gate.flag == name and gate.status in (*statuses, "internal") for gate in settings("gates"))
 
 
-def _unmatched_gates(text: str) -> Iterator[str]:
+@cache
+def _limits() -> dict[str, Setting]:
+    return {gate.flag: gate for gate in settings("gates") if gate.status in ("partial", "missing")}
+
+
+def limit(gate: str) -> str:
+    """Return the message for a use of a feature gate's missing part, or "" if it has none."""
+    row = _limits().get(gate)
+    return f"the feature {gate} is {row.status} in minik8s: {row.reason}" if row else ""
+
+
+def limit_at(path: str) -> str:
+    """Return the limit that explains why a URL's path is not served, or ""."""
+    segment = path.removeprefix("/").partition("/")[0]
+    return next((limit(name) for name, gate in _limits().items() if segment in gate.values), "")
+
+
+def check_gate(name: str, enabled: bool, report: Callable[[str], None] = warn) -> bool:
+    """Return :func:`gate_matches`. Switching on a missing gate raises Unsupported, and a partial one is reported."""
+    matches = gate_matches(name, enabled)
+    if enabled and limit(name):
+        if not matches:
+            raise Unsupported(f"not supported: {name}=true; {limit(name)}")
+        report(limit(name))
+    return matches
+
+
+def _unmatched_gates(text: str, report: Callable[[str], None]) -> Iterator[str]:
     for switch in filter(None, text.replace(" ", "").split(",")):
         name, _, value = switch.partition("=")
-        if not any(_matches(value, state) and gate_matches(name, state == "true") for state in _BOOLEANS):
+        if not any(_matches(value, state) and check_gate(name, state == "true", report) for state in _BOOLEANS):
             yield switch
 
 

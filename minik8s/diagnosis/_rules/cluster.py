@@ -45,6 +45,7 @@ _EFFECTS = {
 _BUILT_IN = {
     CLAIM_PROTECTION: ("no pod uses the claim", "If it is meant to go, stop the pods that mount it."),
     "kubernetes.io/pv-protection": ("no claim is bound to the volume", "If it is meant to go, delete its claim."),
+    "kubernetes.io/vac-protection": ("no claim or volume uses the class", "Give them another class, or delete them."),
     meta.FOREGROUND_FINALIZER: ("its dependents are deleted", "Resolve what keeps its dependents from going."),
     meta.ORPHAN_FINALIZER: ("its dependents are orphaned", CONTROLLERS),
     "batch.kubernetes.io/job-tracking": ("its Job has counted it", CONTROLLERS),

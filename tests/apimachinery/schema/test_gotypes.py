@@ -85,6 +85,5 @@ def test_every_default_gate_is_implemented_or_listed_as_a_limit():
     assert generate.VERSION.rpartition(".")[0] in header
     entries = list(upstream.settings("gates"))
     assert len({entry.flag for entry in entries}) == len(entries)
-    off_upstream = {entry.reason for entry in entries if entry.flag == "AllAlpha"}
-    assert set(defaults) <= {entry.flag for entry in entries if entry.reason not in off_upstream}
+    assert set(defaults) <= {entry.flag for entry in entries if entry.status != "off"}
     assert all(entry.reason for entry in entries if entry.status != "on")
