@@ -24,7 +24,7 @@ from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner, HookFailed
 from minik8s.kubelet.kuberuntime.imagemanager import ImageManager
-from minik8s.kubelet.kuberuntime.interruptible import Interruptible
+from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg.cache import PLEG
@@ -122,6 +122,10 @@ class ContainerStarter:
         except RuntimeServiceError as error:
             record_event("Warning", "Failed", f"Error: {error}")
             raise ContainerFailure(failures.CREATE, str(error)) from None
+        if interruptible.interrupted:  # a busy runtime can take minutes to create a container
+            await self._runtime.remove_container(container_id)
+            self._cache.forget_container(container_id)
+            raise Interrupted
         await self._stopper.drop_old_runs(uid, name)  # also here, since the start or its hook may fail every time
         record_event("Normal", "Created", f"Created container: {name}")
         try:

@@ -44,3 +44,22 @@ async def test_the_back_off_holds_after_a_test_has_advanced_the_clock(node, monk
     await node.start()
     await node.create("typo")
     await node.pod("typo", "it backs off", lambda pod: "CrashLoopBackOff" in str(pod["status"]))
+
+
+async def test_container_is_not_started_if_its_pod_was_deleted_during_its_creation(node, monkeypatch):
+    create = node.runtime.create_container
+    kubelet = await node.start()
+
+    async def create_slowly(*arguments):
+        await node.delete("late")
+        await node.until(
+            "the deletion", lambda: any("deletionTimestamp" in pod["metadata"] for pod in kubelet.workers.pods())
+        )
+        return await create(*arguments)
+
+    monkeypatch.setattr(node.runtime, "create_container", create_slowly)
+    await node.create("late")
+    await node.gone("late")
+    assert node.runtime.asked("create_container")
+    assert not node.runtime.asked("start_container")
+    assert not await node.runtime.list_containers()
