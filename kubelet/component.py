@@ -395,7 +395,7 @@ class Kubelet:
         dispatcher.follow(self.static)
         await self.registration.update_runtime_status()
         loops = [self.cache.run(), self.evictions.run(self.workers), shutdown_server.run(self.layout.shutdown_socket)]
-        loops.append(self._device_plugins.run(self.devices, self.cpus))
+        loops.append(self._device_plugins.run(self.runtime, self.devices, self.cpus))
         if runtime_name == "native":  # any other has a socket of its own
             loops.append(criserver.serve(self.layout.cri_socket, self.runtime, self.images))
         if _containerized.is_enabled():

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery import v1
 from minik8s.componentbase.process import first_failure
 from minik8s.kubelet import _unixsocket
-from minik8s.kubelet.criapi import ContainerConfig
+from minik8s.kubelet.criapi import ContainerConfig, RuntimeService
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.node.state import NodeState
@@ -44,13 +44,13 @@ class DevicePlugins:
         self._manager = self._manager or DeviceManager(*self._arguments)
         return self._manager
 
-    async def run(self, claims: DRAManager, cpus: "CPUManager | None") -> None:
+    async def run(self, runtime: RuntimeService, claims: DRAManager, cpus: "CPUManager | None") -> None:
         """Serve both sockets until cancelled."""
 
         async def registration(listener: socket.socket) -> None:
             from minik8s.kubelet._devices import services
 
-            await services.Registration(self.manager(), self._layout.device_plugins).serve(listener)
+            await services.Registration(self.manager(), self._layout.device_plugins, runtime).serve(listener)
 
         async def pod_resources(listener: socket.socket) -> None:
             from minik8s.kubelet._devices import services

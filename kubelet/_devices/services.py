@@ -1,11 +1,13 @@
 """The kubelet's gRPC services for device plugins and for monitoring agents."""
 
 import logging
+import os
 import socket
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Protocol, runtime_checkable
 
 from google.protobuf.message import DecodeError, Message
 
@@ -17,6 +19,7 @@ from minik8s.kubelet._devices.manager import DeviceManager
 from minik8s.kubelet._devices.proto import devices_pb2 as pb
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.cpus.manager import CPUManager
+from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
 from minik8s.kubelet.pods.podworkers import PodWorkers
@@ -41,12 +44,20 @@ async def _serve(listener: socket.socket, service: str, methods: dict[str, _Meth
         await server.stop(0)
 
 
+@runtime_checkable
+class _ChangesOwners(Protocol):
+    """A runtime whose containers may be root's although the kubelet is not, as with Docker."""
+
+    async def chown_to_kubelet(self, file: Path) -> None: ...
+
+
 @dataclass
 class Registration:
     """Registers the plugins that have their sockets in ``folder``."""
 
     manager: DeviceManager
     folder: Path
+    runtime: RuntimeService
 
     async def serve(self, listener: socket.socket) -> None:
         await _serve(listener, "v1beta1.Registration", {"Register": self._register})
@@ -58,8 +69,12 @@ class Registration:
         try:
             if self.folder not in endpoint.resolve().parents:
                 raise PluginError(f'the endpoint "{request.endpoint}" is not a socket in {self.folder.name}')
+            is_forbidden = endpoint.is_socket() and not os.access(endpoint, os.W_OK)
+            # A pod could replace a subdirectory with a symlink, which the runtime would follow.
+            if is_forbidden and endpoint.parent == self.folder and isinstance(self.runtime, _ChangesOwners):
+                await self.runtime.chown_to_kubelet(endpoint)
             await self.manager.register_plugin(info)
-        except (PluginError, OSError, ValueError) as error:
+        except (PluginError, RuntimeServiceError, OSError, ValueError) as error:
             log.warning("the device plugin of %s is not registered: %s", info.name, error)
             raise RpcError(Code.UNKNOWN, str(error)) from None
         return pb.Empty()

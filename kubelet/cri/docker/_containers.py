@@ -106,14 +106,17 @@ class Containers:
 
     async def _try_oom_score(self, score: int) -> None:
         """Start and remove a trial container with this oom_score_adj. Raises RuntimeServiceError if it cannot start."""
-        config: dict[str, Any] = {
-            **await self.pause_images.ensure(),
-            "Labels": {objects.TYPE: "trial", **self.node_labels},
-            "HostConfig": {"NetworkMode": "none", "OomScoreAdj": score},
-        }
+        host_config = {"NetworkMode": "none", "OomScoreAdj": score}
+        await self.run_once({**await self.pause_images.ensure(), "HostConfig": host_config})
+
+    async def run_once(self, config: dict[str, Any], seconds: float = 0) -> None:
+        """Start a container that is in no pod, give it ``seconds`` to exit, and remove it."""
+        config = config | {"Labels": {objects.TYPE: "trial", **self.node_labels}}
         container_id = await self.create(f"mk8s_trial_{secrets.token_hex(8)}", config)
         try:
             await self._engine.call("start", container_id)
+            if seconds:
+                await self.wait_for_exit(container_id, seconds)
         finally:
             await self.remove(container_id)
 

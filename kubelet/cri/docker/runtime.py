@@ -107,6 +107,22 @@ class DockerRuntime:
     def events(self) -> AsyncIterator[criapi.ContainerEvent]:
         return self._events.subscribe()
 
+    async def chown_to_kubelet(self, file: Path) -> None:
+        """Give a file the owner of its directory, from a container that can write nowhere else."""
+        await self._images.image_status(hostimage.NAME)  # this loads it
+        programs = hostimage.program_mounts([], [], recursive=False)
+        binds = [f"{mount.host_path}:{mount.container_path}:ro" for mount in programs]
+        host_config = {
+            "Binds": binds,
+            "Mounts": [{"Type": "bind", "Source": str(file.parent), "Target": "/directory"}],
+            "NetworkMode": "none",
+            "CapDrop": ["ALL"],
+            "CapAdd": ["CHOWN", "DAC_OVERRIDE"],
+            "SecurityOpt": ["label=disable"],
+        }
+        command = ["chown", "--no-dereference", "--reference=/directory", f"/directory/{file.name}"]
+        await self._containers.run_once({"Image": hostimage.NAME, "Cmd": command, "HostConfig": host_config}, 30)
+
     # Sandboxes
 
     async def run_pod_sandbox(self, config: criapi.PodSandboxConfig) -> str:

@@ -166,11 +166,19 @@ async def test_bad_registrations_are_refused(plugin):
             await plugin.register(**fields)
 
 
-async def test_a_socket_of_another_user_is_explained(plugin, monkeypatch):
+async def test_a_socket_of_another_user_is_explained_unless_the_runtime_can_chown_it(node, plugin, monkeypatch):
     await plugin.listen()
-    monkeypatch.setattr("os.access", lambda path, *_, **__: path != plugin.endpoint)
+    forbidden = {plugin.endpoint}
+    monkeypatch.setattr("os.access", lambda path, *_, **__: path not in forbidden)
     with pytest.raises(DriverError, match="give the plugin runAsUser"):
         await plugin.register()
+
+    async def chown_to_kubelet(file):
+        forbidden.remove(file)
+
+    node.runtime.chown_to_kubelet = chown_to_kubelet
+    await plugin.register()
+    assert not forbidden
 
 
 def test_a_corrupt_checkpoint_is_reported(tmp_path, caplog):
