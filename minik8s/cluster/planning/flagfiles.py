@@ -1,4 +1,4 @@
-"""The table of the flags and fields that name files, and the copies of those files for other machines and backups.
+"""The flags and fields that name files, and the copies of those files for machines, containers and backups.
 
 A copy is named after its content, so a flag that names one changes whenever the file, or a file that it names, does.
 """
@@ -85,6 +85,15 @@ class Bundle(TypedDict):
 def is_copied(argument: str) -> bool:
     flag, _, value = argument.partition("=")
     return flag in _COPIED and value.startswith("/") and os.path.isfile(value)
+
+
+def stays_on_machine(argument: str) -> bool:
+    """Return whether a flag names a path of this machine, and a container cannot be given a copy instead.
+
+    Earlier copies are kept for going back, which must not happen to retired encryption keys.
+    """
+    flag = argument.partition("=/")[0]
+    return flag in PATH_FLAGS and (flag not in _COPIED or flag == ENCRYPTION)
 
 
 def pack(arguments: Iterable[str]) -> Bundle:

@@ -165,8 +165,9 @@ class Kubeadm(_Layout):
     extra_ports: Mapping[str, int] = {"etcd-0/client": 2379}
 
     def __init__(self, settings: Settings) -> None:
-        self.host_flags = {}
-        self.node_flags = settings.get("flags", {})
+        flags = settings.get("flags", {})
+        self.host_flags = {name: flags[name] for name in ("apiserver", "scheduler", "controllers") if name in flags}
+        self.node_flags = {name: flags[name] for name in flags if name not in self.host_flags}
 
 
 class Compose(_Layout):

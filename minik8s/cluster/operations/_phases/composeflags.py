@@ -1,6 +1,7 @@
-"""Applies the flags that were edited in a cluster's Compose files. The files are the user's, so no undo edits them."""
+"""Applies the flags that were edited in a cluster's Compose files or cluster file. No undo reverts the user's edits."""
 
 import re
+from contextlib import ExitStack
 from typing import cast
 
 import orjson
@@ -16,6 +17,8 @@ from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 
 #: The journal's fact with the commands that last worked, by service.
 _PREVIOUS = "commands"
@@ -27,9 +30,25 @@ _WITHOUT_NETWORK = "network_mode: none, networks: !reset {}"
 
 
 def for_up(start: Start, journal: Journal) -> Extras:
-    edits = Edits(start.provider, journal, start.startup.progress)
-    if not edits.find():
-        return Extras()
+    provider = cast("ComposeProvider", start.provider)
+    stored = start.startup.stored
+    assert stored, "the cluster runs"
+    edits = Edits(provider, journal, start.startup.progress)
+    written = ExitStack()
+
+    def check() -> None:
+        with provider.write_flags():
+            edits.validate()
+
+    def write() -> None:
+        written.push(provider.write_flags())
+        written.callback(_save_flags_of, stored, provider.home)
+        provider.spec.save(provider.home)
+
+    save = [Phase("flags", "save the configured flags", write, undo=written.close)] if provider.spec.sets_flags else []
+    with provider.write_flags():
+        if not edits.find():
+            return Extras(before_launch=save if provider.spec != stored else [])
 
     # A component without replicas has no number.
     names = {name for each in map(component_of, edits.previous) for name in (each, each.removesuffix("-0"))}
@@ -40,9 +59,17 @@ def for_up(start: Start, journal: Journal) -> Extras:
         start.repeat(waits)
 
     description = f"restart {', '.join(edits.previous)} with the flags in the Compose files"
-    change = Phase("settings", description, edits.apply, check=edits.validate, undo=undo if edits.can_go_back else None)
+    change = Phase("settings", description, edits.apply, check=check, undo=undo if edits.can_go_back else None)
     workloads = verify.workloads(journal, start.startup.progress, restarts_pods=False)
-    return Extras(before_launch=[change], after_launch=waits, once_usable=[workloads])
+    return Extras(before_launch=[*save, change], after_launch=waits, once_usable=[workloads])
+
+
+def _save_flags_of(stored: Spec, home: Home) -> None:
+    """Put the previous flags back into the saved spec, which may have gained nodes."""
+    spec = Spec.load(home)
+    spec.settings["flags"] = stored.settings.get("flags", {})
+    spec.settings["replaced-flags"] = stored.settings.get("replaced-flags", [])
+    spec.save(home)
 
 
 def for_upgrade(provider: Provider, journal: Journal, progress: Progress) -> Phase:

@@ -35,7 +35,9 @@ def pods(start: Start, changes: dict[str, set[str]]) -> Phase:
     def follows_manifest(row: Row) -> bool:
         with contextlib.suppress(OSError):  # it has just exited
             arguments = set(Path(f"/proc/{row.pid}/cmdline").read_text().split("\0"))
-            return changes.get(row.name, set()).isdisjoint(arguments ^ set(provider.editable_flags(row.name)))
+            differing = arguments ^ set(provider.editable_flags(row.name))
+            changed = {flag.partition("=")[0] for flag in changes.get(row.name, ())}  # a file has another path there
+            return changed.isdisjoint(flag.partition("=")[0] for flag in differing)
         return False
 
     def run() -> None:

@@ -1,6 +1,5 @@
 """Creates the clusters of ``mk8s kind``, which knows them by their setting ``kind``."""
 
-import asyncio
 import contextlib
 import hashlib
 import os
@@ -11,8 +10,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import _placement
 from minik8s.cluster.operations.lifecycle.down import down
 from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
-from minik8s.cluster.operations.lifecycle.up import UpOptions, up
-from minik8s.cluster.planning.config import loader, nodes, settings
+from minik8s.cluster.operations.lifecycle.up import UpOptions
+from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Node
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home, flock, root
@@ -61,7 +60,7 @@ class KindCluster(ClusterConfigFile):
             options.settings["kind"] = {"name": self.name, "directory": home.name}
             try:
                 if _placement.chooses_compose(options, None, progress):
-                    self._up_with_compose(options, progress)
+                    self._up_with_compose(options, progress, has_image=bool(self._version))
                 else:
                     self._up_with_supervisor(options, registry, progress)
             except BaseException as error:
@@ -85,25 +84,6 @@ class KindCluster(ClusterConfigFile):
         options.kubernetes_version = self._version
         options.system_pods = _system_pods()
         self.up(options, progress)
-
-    def _up_with_compose(self, options: UpOptions, progress: Progress) -> None:
-        fields = set(self._config.model_dump(exclude_defaults=True)) - {"apiVersion", "name", "nodes"}
-        for node in self._nodes:
-            fields |= set(node.model_dump(exclude_defaults=True)) - {"role", "labels", "taints"}
-        if self._version:
-            fields.add("image")
-        if fields:
-            raise ClusterError(
-                f"a cluster under Docker Compose has only its nodes' roles, labels and taints: leave out "
-                f"{', '.join(sorted(fields))}, or use Linux with root or user namespaces (see: mk8s doctor)"
-            )
-        options.provider = "compose"
-        options.nodes = len(self._nodes)
-        result = up(options, progress)
-        names = result.spec.node_names
-        registrations = settings.from_config(self._config, self.name, self._folder)["nodes"].values()
-        asyncio.run(nodes.sync_labels_and_taints(result.home, dict(zip(names, registrations, strict=True))))
-        progress.note(f"under Compose the nodes are named {', '.join(names)}")
 
 
 def _system_pods() -> str:

@@ -8,7 +8,7 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations.lifecycle import flags
+from minik8s.cluster.operations.lifecycle import _composeconfig, flags
 from minik8s.cluster.operations.lifecycle.up import Result, UpOptions, up
 from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.planning.config import loader, nodes, podnetwork, settings
@@ -65,11 +65,14 @@ class ClusterConfigFile:
 
         The command-line ``options`` take precedence. Those that are unset are filled in from the file, in place.
         """
+        home = Home(options.name, options.parent)
+        stored = Spec.load(home) if home.exists() else None
+        uses_compose = stored.uses_compose if stored else options.provider == "compose"
+        if uses_compose:
+            return self._up_with_compose(options, progress)
         for note in self.notes:
             progress.note(note)
         self._fill_settings(options)
-        home = Home(options.name, options.parent)
-        stored = Spec.load(home) if home.exists() else None
         if stored and stored.host_is_node:
             progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
             return up(options, progress)
@@ -95,6 +98,29 @@ class ClusterConfigFile:
             progress.note(note)
         asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))
         self._load_images(result.home, progress)
+        return result
+
+    def _up_with_compose(self, options: UpOptions, progress: Progress, *, has_image: bool = False) -> Result:
+        config = self._config
+        _composeconfig.check(config, has_image=has_image)
+        for note in self.notes:
+            progress.note(note)
+        if any(node.extraMounts for node in config.nodes or ()):
+            progress.note("under Compose, extraMounts only lead to the files that flags name: pods do not see them")
+        wanted = settings.from_config(config, options.name, self._folder)
+        options.settings["flags"] = {name: each for name, each in wanted["flags"].items() if name in CONTROL_PLANE}
+        options.settings["replaced-flags"] = wanted["replaced-flags"]
+        options.provider = options.provider or "compose"
+        if options.nodes is None and config.nodes is not None:
+            options.nodes = len(config.nodes)
+        options.etcd = options.etcd or config.etcd
+        options.apiservers = options.apiservers or config.apiservers
+        result = up(options, progress)
+        if config.nodes and not options.dry_run:
+            names = result.spec.node_names
+            registrations = dict(zip(names, wanted["nodes"].values(), strict=False))
+            asyncio.run(nodes.sync_labels_and_taints(result.home, registrations))
+            progress.note(f"under Compose the nodes are named {', '.join(names)}")
         return result
 
     def _fill_settings(self, options: UpOptions) -> None:

@@ -2,6 +2,7 @@
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux import xtables
@@ -44,10 +45,13 @@ def _check_flags(spec: Spec) -> None:
     if any(component.startswith("proxy-") for component in spec.settings.get("flags", {})):
         raise ClusterError("--layout kubeadm has one DaemonSet for all proxies: set flags.proxy, not a node's own")
     for component, flag in plan.file_flags(spec):
-        raise ClusterError(
-            f"flags.{component}: {flag} names a file of this machine, but with --layout kubeadm the component "
-            "runs in a pod: add the flag and a volume to its manifest instead"
-        )
+        if component not in spec.layout.host_flags or flagfiles.stays_on_machine(flag):
+            raise ClusterError(
+                f"flags.{component}: {flag} names a file of this machine, but with --layout kubeadm the component "
+                "runs in a pod: add the flag and a volume to its manifest instead"
+            )
+        if not flagfiles.is_copied(flag):
+            raise ClusterError(f"flags.{component}: {flag}: there is no such file")
 
 
 def _mounts(spec: Spec, node: str) -> list[str]:

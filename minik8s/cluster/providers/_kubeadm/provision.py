@@ -15,10 +15,11 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import filesystem
 from minik8s.cluster.host.filesystem import Bind
+from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.kubeadm import Flags
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._kubeadm import initscript, nodefiles, programs
+from minik8s.cluster.providers._kubeadm import initscript, nodefiles, programs, staticpods
 from minik8s.cluster.providers._kubeadm.nodefiles import File
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
@@ -39,6 +40,8 @@ def provision(spec: Spec, home: Home, progress: Progress) -> None:
         try:
             if not filesystem.is_mounted(namespace, directory):
                 _mount(spec, home, node, _extra_mounts(flags[f"kubelet-{node}"]))
+            if node == plan.control_plane(spec):
+                _copy_flag_files(spec, namespace)
             written = _write_files(spec, home, node, flags, progress)
             if filesystem.inside(namespace, _allow_kubelet):
                 progress.done(f"started the kubelet of {node}, which was stopped")
@@ -55,6 +58,13 @@ def refresh(spec: Spec, home: Home) -> None:
     flags = plan.flags(spec, home)
     for node in spec.node_names:
         _write_files(spec, home, node, flags, Progress())
+
+
+def _copy_flag_files(spec: Spec, namespace: str) -> None:
+    """Give the control plane the files that its flags name. Earlier copies stay: an edited manifest may name them."""
+    for component, arguments in spec.layout.host_flags.items():
+        directory = staticpods.COPIES[component]
+        filesystem.inside(namespace, partial(flagfiles.write, flagfiles.pack(arguments), Path(directory), directory))
 
 
 def _extra_mounts(kubelet_flags: Flags) -> list[Bind]:

@@ -1,5 +1,6 @@
 """The control plane's static pods, with kubeadm's names, labels, volumes and requests."""
 
+import os
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
@@ -15,6 +16,8 @@ from minik8s.componentbase.formats import reader
 from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 
 PKI = "/etc/kubernetes/pki"
+#: By component, where a node has the copies of the files that the cluster file's flags name.
+COPIES = {name: f"/etc/kubernetes/{name}-files" for name in selection.CONTROL_PLANE}
 _MANIFESTS = "layers/etc/upper/kubernetes/manifests"
 _ETCD_DATA = "/var/lib/etcd"
 #: The value of the priority class system-node-critical. No admission plugin fills it in for a static pod.
@@ -30,7 +33,13 @@ def manifests(spec: Spec, home: Home, flags: dict[str, Flags]) -> dict[str, Obje
     address = spec.node_address(node)
 
     def on_node(process: str) -> Flags:
-        return {name: value.replace(str(home.pki), PKI) for name, value in flags[process].items()}
+        values = {name: value.replace(str(home.pki), PKI) for name, value in flags[process].items()}
+        component = process.removesuffix("-0")
+        for argument in spec.layout.host_flags.get(component, ()):
+            # The version that `up` has checked. The file itself may have been edited since.
+            if version := spec.settings.get("file-versions", {}).get(argument):
+                values[argument.removeprefix("--").partition("=")[0]] = f"{COPIES[component]}/{version}"
+        return values
 
     upstream = selection.programs(spec)
     all_keys = {"k8s-certs": (PKI, "DirectoryOrCreate")}
@@ -129,7 +138,7 @@ def _api_server(flags: Flags, address: str) -> Object:
     flags.pop("cluster-dns", None)  # the Service kube-dns comes with the Deployment
     endpoint = {"host": address, "port": plan.API_PORT, "scheme": "HTTPS"}
     container = probes(endpoint)
-    if not boolean(flags.get("anonymous-auth", "true")):  # an HTTP probe would get 401
+    if "authentication-config" in flags or not boolean(flags.get("anonymous-auth", "true")):  # HTTP may get 401
         for probe in container.values():
             del probe["httpGet"]
             probe["tcpSocket"] = {"host": address, "port": plan.API_PORT}
@@ -139,7 +148,7 @@ def _api_server(flags: Flags, address: str) -> Object:
 def _elected(component: str, flags: Flags, node: str, cpu: str, volumes: Volumes, is_upstream: bool) -> Object:
     """Return the pod of the scheduler or the controller manager. Ours has no standby, so it keeps its Lease."""
     kubeconfig = f"/etc/kubernetes/{component}.conf"
-    flags = flags | {name: kubeconfig for name in flags if name.endswith("kubeconfig")}
+    flags = flags | {name: kubeconfig for name in flags if name.endswith("kubeconfig") and not _is_copy(flags[name])}
     if "flex-volume-plugin-dir" in flags:  # it creates that directory, and a container's /usr is read-only
         flags["flex-volume-plugin-dir"] = "/tmp/flexvolume"
     endpoint = {"host": "127.0.0.1", "port": int(flags["secure-port"]), "scheme": "HTTPS"}
@@ -157,7 +166,13 @@ def _serving_files(flags: Flags) -> Volumes:
     return {volume: (flags[name], "File") for volume, name in names.items() if name in flags}
 
 
+def _is_copy(value: str) -> bool:
+    return os.path.dirname(value) in COPIES.values()
+
+
 def _static_pod(name: str, flags: Flags, volumes: Volumes, cpu: str, container: Object) -> Object:
+    if copy := next(filter(_is_copy, flags.values()), None):
+        volumes = volumes | {"flag-files": (os.path.dirname(copy), "Directory")}
     spec = pod_spec(name, [name, *plan.arguments(flags)], volumes, resources={"requests": {"cpu": cpu}}, **container)
     return {
         "apiVersion": "v1",

@@ -2,39 +2,76 @@
 
 import hashlib
 import os
+import shlex
 import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import minik8s
 from minik8s.checkout import ROOT
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import compose as plan
+from minik8s.cluster.planning import flagfiles, overrides
+from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import _snap
 from minik8s.cluster.providers.compose._project import OVERRIDE, Project
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.formats import yamlwriter
+from minik8s.componentbase.formats import reader, yamlwriter
 from minik8s.componentbase.host import statefile
 
 #: Where ``setup.py`` puts the files of the repository's top level in a wheel.
 _PACKAGED = Path(__file__).resolve().with_name("repository-files")
 _TOP = _PACKAGED if _PACKAGED.exists() else ROOT
 _REPOSITORY = "mk8s.local/minik8s"
-FILES = f"docker-compose.yml:size.yml:{OVERRIDE}"
+#: Where a container has the copies of the files that its flags name.
+_COPIES = f"/{flagfiles.FOLDER}"
+CONTROL_PLANE = "size.yml"
+FILES = f"docker-compose.yml:{CONTROL_PLANE}:{OVERRIDE}"
 
 
 def write(directory: Path, spec: Spec) -> None:
     """Write the Compose files, and the ``.env`` with which ``docker compose`` works there for the user too."""
     texts = {
         "docker-compose.yml": (_TOP / "docker-compose.yml").read_text(),
-        "size.yml": yamlwriter.dump(plan.control_plane(spec)),
         ".env": "".join(f"{name}={value}\n" for name, value in spec.settings["compose"].items()),
     }
     for name, text in texts.items():
         statefile.write(directory / name, text.encode())
+    write_control_plane(directory, spec)
     write_nodes(directory, spec.node_names)
+
+
+def write_control_plane(directory: Path, spec: Spec) -> None:
+    """Write the file with the control plane's size and configured flags, and copy the files that those name."""
+    document = plan.control_plane(spec)
+    for component in selection.CONTROL_PLANE if spec.sets_flags else ():
+        fields = _configure(directory, spec, component)
+        for replica in (0, 1):
+            document["services"].setdefault(f"{component}-{replica}", {}).update(fields)
+    statefile.write(directory / CONTROL_PLANE, yamlwriter.dump(document).encode())
+
+
+def _configure(directory: Path, spec: Spec, component: str) -> dict[str, Any]:
+    """Copy a component's files, and return the fields that give its services their flags."""
+    copies = directory / f"{component}-files"
+    copies.mkdir(exist_ok=True)
+    flags = flagfiles.write(flagfiles.pack(spec.layout.host_flags.get(component, ())), copies, _COPIES)
+    # Root without capabilities cannot read a user's private files. The cluster's directory keeps other users out.
+    copies.chmod(0o755)
+    for copy in copies.iterdir():
+        copy.chmod(0o644)
+    fields = {"volumes": [f"./{copies.name}:{_COPIES}:ro,z"]}  # also for going back to flags that were removed
+    if not flags:
+        return fields
+    service = reader.load_file(str(directory / "docker-compose.yml"))["services"][f"{component}-0"]
+    *shell, line = shlex.split(service["command"])
+    pairs = (flag.split("=", 1) for flag in flags)
+    quoted = tuple(f"{name}={shlex.quote(value)}".replace("$", "$$") for name, value in pairs)
+    line = " ".join(overrides.with_defaults(quoted, tuple(line.split(" ")), spec))
+    return fields | {"command": [*shell, line]}
 
 
 def write_nodes(directory: Path, nodes: list[str]) -> None:

@@ -35,6 +35,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import wait
+from minik8s.componentbase.host import statefile
 
 _KILL_TIMEOUT = 30.0
 #: A little more than the health checks of docker-compose.yml may take.
@@ -203,6 +204,15 @@ class ComposeProvider(Provider):
         self.spec.settings["compose"]["MK8S_IMAGE"] = _files.ensure_image(self.project, progress)
         self.spec.save(self.home)
         _files.write(self.project.directory, self.spec)
+
+    def write_flags(self) -> contextlib.ExitStack:
+        """Write any cluster file's flags into the project's files. Closing the result takes that back."""
+        undo = contextlib.ExitStack()
+        if self.spec.sets_flags:
+            file = self.project.directory / _files.CONTROL_PLANE
+            undo.callback(statefile.write, file, file.read_bytes())
+            _files.write_control_plane(self.project.directory, self.spec)
+        return undo
 
     def _issue_credentials(self) -> None:
         self.project.compose("up", "--detach", "--no-deps", "pki")

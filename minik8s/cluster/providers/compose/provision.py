@@ -2,6 +2,7 @@
 
 import base64
 import os
+from dataclasses import replace
 from ipaddress import ip_network
 
 import orjson
@@ -10,6 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import overlaps, ports
+from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers.compose import _files, _hostcopies, _snap
@@ -18,6 +20,7 @@ from minik8s.cluster.state.home import Home, root, write
 from minik8s.cluster.state.spec import Spec, others
 from minik8s.componentbase.host import system
 
+_EDIT = "change docker-compose.yml in a clone instead"
 #: Endpoint -> its variable in the Compose file, and its preferred port.
 _PORTS = {
     "apiserver-0": ("MK8S_API_PORT", 6443),
@@ -39,11 +42,11 @@ def is_possible(options: UpOptions) -> bool:
 
 
 def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
-    """Return ``stored`` if the options suit it, or a new spec with a project name and a subnet of its own."""
+    """Return ``stored`` with the options' settings, or a new spec with a project name and a subnet of its own."""
     _check(options)
     if stored:
         _check_changes(options, stored)
-        return stored
+        return replace(stored, settings=stored.settings | options.settings)
     _snap.require_readable(home.path)
     endpoint, _ = (options.endpoint, "") if options.endpoint else dockerhost.configured()
     if not endpoint.startswith("unix://"):
@@ -70,9 +73,11 @@ def _check(options: UpOptions) -> None:
         "--layout or --upstream": options.layout or options.upstream,
         "--kubernetes-version: use --provider supervisor, on Linux": options.kubernetes_version is not None,
         "hollow nodes": options.hollow_nodes is not None or options.has_hollow_settings,
-        "--config, --listen or --faults: change docker-compose.yml in a clone instead": set(options.settings)
-        - {"kind"},
+        f"--listen or --faults: {_EDIT}": set(options.settings) - {"kind", "flags", "replaced-flags"},
     }
+    for arguments in options.settings.get("flags", {}).values():
+        flagfiles.pack(arguments)  # raises if a file is missing
+        unsupported |= {f"{argument}: {_EDIT}": flagfiles.stays_on_machine(argument) for argument in arguments}
     for feature, is_requested in unsupported.items():
         if is_requested:
             raise ClusterError(f"--provider compose does not go with {feature}")

@@ -46,7 +46,9 @@ def iptables(monkeypatch):
         (spec_of({"publish-services": True}), "--publish-services"),
         (spec_of({"dual": True}), "ipFamily: dual"),
         (spec_of({"flags": {"proxy-node-1": ["--v=4"]}}), "set flags.proxy"),
-        (spec_of({"flags": {"apiserver": ["--audit-policy-file=/a.yaml"]}}), "add the flag and a volume"),
+        (spec_of({"flags": {"apiserver": ["--audit-log-path=/a.log"]}}), "add the flag and a volume"),
+        (spec_of({"flags": {"proxy": ["--config=/a.yaml"]}}), "add the flag and a volume"),
+        (spec_of({"flags": {"apiserver": ["--audit-policy-file=/a.yaml"]}}), "there is no such file"),
     ],
 )
 def test_unsupported_feature_is_refused(spec, complaint):

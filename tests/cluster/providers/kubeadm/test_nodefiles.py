@@ -9,9 +9,10 @@ import yaml
 
 from minik8s.apiserver import options as apiserver
 from minik8s.cluster.certs import credentials
+from minik8s.cluster.operations._phases import reconfiguration
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.fullplan import full_plan
-from minik8s.cluster.providers._kubeadm import addons, nodefiles, provision
+from minik8s.cluster.providers._kubeadm import addons, nodefiles, provision, staticpods
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.net import resolvconf
@@ -143,3 +144,23 @@ def test_dns_is_deployed_unless_its_addon_is_disabled(home, disabled):
     spec = replace(SPEC, settings=SPEC.settings | {"disabled-addons": disabled})
     kinds = {obj["kind"] for obj in addons.KubeadmAddons(spec, home).objects()}
     assert ("Deployment" in kinds) == (not disabled)
+
+
+def test_a_static_pod_gets_the_copy_of_a_flags_file_that_up_has_recorded(home, tmp_path, monkeypatch):
+    copies = tmp_path / "on-node"
+    monkeypatch.setitem(staticpods.COPIES, "apiserver", str(copies))
+    monkeypatch.setattr(provision.filesystem, "inside", lambda namespace, work: work())
+    file = tmp_path / "authentication.yaml"
+    spec = replace(SPEC, settings={"layout": "kubeadm", "flags": {"apiserver": [f"--authentication-config={file}"]}})
+    file.write_text("checked")
+    reconfiguration.record_versions(spec)
+    provision._copy_flag_files(spec, "node-1")
+    file.write_text("edited since")
+
+    pod = staticpods.manifests(spec, home, plan.flags(spec, home))["kube-apiserver"]["spec"]
+    [container] = pod["containers"]
+    [copy] = copies.iterdir()
+    assert copy.read_text() == "checked"
+    assert f"--authentication-config={copy}" in container["command"]
+    assert {"name": "flag-files", "mountPath": str(copies), "readOnly": True} in container["volumeMounts"]
+    assert "tcpSocket" in container["livenessProbe"], "the file may refuse anonymous requests"
