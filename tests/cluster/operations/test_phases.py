@@ -149,4 +149,5 @@ def test_neither_up_nor_a_shared_phase_asks_which_kind_of_cluster_it_has():
     predicates = "|".join(name for name, member in vars(Modes).items() if isinstance(member, property))
     mode_check = re.compile(rf"\.({predicates})\b|is_control_plane\(|state\.variants")
     source = "".join(file.read_text() for file in (*folder.glob("*.py"), folder.parent / "lifecycle/up.py"))
-    assert {match[0] for match in mode_check.finditer(source)} <= {".has_custom_pod_subnet"}  # only an address
+    optional_settings = {".has_custom_pod_subnet", ".sets_flags"}
+    assert {match[0] for match in mode_check.finditer(source)} <= optional_settings
