@@ -88,6 +88,7 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         if spec.uses_compose:
             shape = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
             header["compose"] = shape | {"service-cidr": spec.service_cidr}
+            progress.note("flags that you gave the components are not in the backup: keep your cluster or Compose file")
         (scratch / _HEADER).write_bytes(orjson.dumps(header))
         versions = _volume_versions(home)
         _save_store(home, spec, scratch / _STORE)
