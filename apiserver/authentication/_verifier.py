@@ -14,6 +14,7 @@ from minik8s.apiserver.authentication._config import Issuer
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.webhooks.generic import WebhookError, fetch
 from minik8s.componentbase.auth import servercerts, truststore
+from minik8s.componentbase.net import egress
 from minik8s.componentbase.world import current_world
 from minik8s.componentbase.x509.verify import Pool
 
@@ -77,7 +78,7 @@ class Verifier:
                 return
             self._fetched_at = current_world().monotonic()
             url = self.issuer.discovery_url or f"{self.issuer.url.rstrip('/')}/.well-known/openid-configuration"
-            async with httpx.AsyncClient(verify=self._tls, timeout=_TIMEOUT_SECONDS, trust_env=False) as client:
+            async with egress.async_client(self._tls, timeout=_TIMEOUT_SECONDS) as client:
                 document = await _get_object(client, url)
                 if document.get("issuer") != self.issuer.url:
                     raise WebhookError(
