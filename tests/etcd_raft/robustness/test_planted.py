@@ -16,7 +16,7 @@ from tests.waiting import stretched
     [
         ("stale-read", 3, faults.isolate_leader, "Linearizability broke"),
         ("lost-write", 1, faults.kill_all, "A write was acknowledged"),
-        ("lonely-commit", 3, faults.isolate_and_kill, "A write was acknowledged"),
+        ("lonely-commit", 3, faults.isolate_and_lose, "A write was acknowledged"),
         ("half-transaction", 1, faults.nothing, "A write was acknowledged"),
         ("dropped-event", 1, faults.nothing, "Reliable broke"),
         ("repeated-event", 1, faults.nothing, "Unique broke"),
