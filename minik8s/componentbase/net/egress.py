@@ -56,7 +56,7 @@ def describe(error: BaseException) -> str:
     """
     cause: BaseException | None = error
     while cause is not None:
-        if isinstance(cause, ssl.SSLCertVerificationError):
+        if isinstance(cause, ssl.SSLCertVerificationError) and hasattr(cause, "verify_message"):  # only OpenSSL's has
             is_unknown_authority = "issuer" in cause.verify_message or "self" in cause.verify_message
             hint = _CA_HINT if is_unknown_authority else ""
             return f"failed to verify certificate: {cause.verify_message}{hint}"
