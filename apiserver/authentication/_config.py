@@ -98,7 +98,7 @@ class Issuer(_Model):
         _refuse_duplicates("audiences", self.audiences)
         lacks_policy = len(self.audiences) > 1 and not self.audience_match_policy
         _refuse(lacks_policy, "audienceMatchPolicy must be MatchAny for multiple audiences")
-        _refuse(self.egress_selector_type, "egressSelectorType is not supported: the server connects directly")
+        _refuse(self.egress_selector_type, "egressSelectorType is not supported: leave it out")
         return self
 
 
