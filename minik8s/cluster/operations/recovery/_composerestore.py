@@ -18,7 +18,6 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
 from minik8s.cluster.providers.compose import pki, provision, toolbox
 from minik8s.cluster.providers.compose.provider import ComposeProvider
-from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
@@ -101,7 +100,6 @@ def has_data() -> bool:
 
 def move_in(staged: Home, home: Home, progress: Progress) -> None:
     """Stop the project, and give its volumes the keys, files and objects of ``staged``. Keep the previous ones."""
-    (staged.path / origin.LOCATION).unlink()
     provider = ComposeProvider(home, Spec.load(home))
     had_data = has_data()
     provider.stop([name for name in provider.states() if name != "admin" or _KEEP_ADMIN not in os.environ])

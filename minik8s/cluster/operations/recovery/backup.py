@@ -313,7 +313,8 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress) -> None:
     (staged.path / _STORE).unlink()
     staged.create()
     spec.save(staged)
-    statefile.write(staged.path / origin.LOCATION, os.fsencode(header["location"]) + b"\n")
+    if not spec.uses_compose:  # its data go into volumes, which no `up` relocates; a location would mark it as a copy
+        statefile.write(staged.path / origin.LOCATION, os.fsencode(header["location"]) + b"\n")
     for seal in staged.path.glob(f"{_IMAGES}seals/*"):  # a layer's checksum counts its devices
         layer = f"{_IMAGES}layers/{seal.name}/"
         if header["format"] == 1 or any(name.startswith(layer) for name in extraction.incomplete):

@@ -1,17 +1,71 @@
 """A restore into a Compose project, without an engine."""
 
-from unittest.mock import Mock
+import shutil
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations._phases import runner
 from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations.recovery import _composerestore
+from minik8s.cluster.operations.recovery import _composerestore, backup, datadirs
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.compose import toolbox
+from minik8s.cluster.providers.compose._project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
+from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.operations.stopped import KEY, VALUE, stored
+
+QUIET = Progress(quiet=True)
+CLAIM = "local-volumes/pvc-1/notes"
+
+
+@pytest.fixture
+def volumes(tmp_path, monkeypatch):
+    """Act as in the toolbox of a stopped project. Return a function that gives it empty volumes, and its directory."""
+    root = tmp_path / "volumes"
+    monkeypatch.setenv(selection.TOOLBOX_VARIABLE, "{}")
+    monkeypatch.setattr(toolbox, "PKI", root / "pki")
+    monkeypatch.setattr(Project, "containers", lambda _: {})
+    monkeypatch.setattr(Project, "engine", MagicMock())
+
+    def empty():
+        shutil.rmtree(root, ignore_errors=True)
+        home = Home(selection.COMPOSE, toolbox.PKI / "clusters")
+        home.create()
+        Spec(home.name, runtime="docker", bridged=False, settings={"compose": {"COMPOSE_PROJECT_NAME": "x"}}).save(home)
+        for link in (home.etcd("etcd-0"), home.node("node-1")):
+            (root / link.name).mkdir()
+            link.parent.mkdir(exist_ok=True)
+            link.symlink_to(root / link.name)
+        return home
+
+    return empty
+
+
+@pytest.mark.parametrize("is_purged", [False, True])
+def test_a_backup_is_restored_under_its_own_name(tmp_path, volumes, is_purged):
+    home = volumes()
+    Pki(home.pki).authority("ca", "kubernetes")
+    toolbox.copy_authorities(home.pki, toolbox.PKI)
+    key = (toolbox.PKI / "ca.key").read_bytes()
+    datadirs.rebuild(home, Spec.load(home), None, {KEY: VALUE}, rewinds=False)
+    notes = home.node("node-1") / CLAIM
+    notes.parent.mkdir(parents=True)
+    notes.write_text("saved")
+    backup.save(home, tmp_path / "saved.tgz", QUIET)
+    if is_purged:
+        volumes()
+    else:
+        notes.write_text("changed since")
+
+    backup.restore(tmp_path / "saved.tgz", home, QUIET, replace=not is_purged)
+
+    assert (stored(home), notes.read_text()) == ({KEY: VALUE}, "saved")
+    assert (toolbox.PKI / "ca.key").read_bytes() == key
 
 
 @pytest.mark.parametrize("is_new", [True, False])
