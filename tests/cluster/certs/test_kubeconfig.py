@@ -1,5 +1,6 @@
 """Generated kubeconfigs load in our client, and merging preserves the user's own entries."""
 
+import logging
 import os
 from pathlib import Path
 
@@ -226,7 +227,9 @@ def test_purge_keeps_a_damaged_kubeconfig_that_may_hold_credentials(pki, home, m
     assert [path.name for path in home.path.glob("*")] == left
 
 
-def test_locked_kubeconfig_of_the_user_stops_neither_a_renewal_nor_a_purge(pki, home, monkeypatch, caplog):
+def test_locked_kubeconfig_of_the_user_stops_neither_a_renewal_nor_a_purge(pki, home, monkeypatch, capfd):
+    # A plain user's purge runs in a fork, whose records caplog would not get.
+    monkeypatch.setattr(kubeconfig.log, "handlers", [logging.StreamHandler()])
     monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
     monkeypatch.setattr(userfile, "_LOCK_TIMEOUT", 0)
     inventory.record_location(home)
@@ -242,8 +245,9 @@ def test_locked_kubeconfig_of_the_user_stops_neither_a_renewal_nor_a_purge(pki, 
     down("demo", Progress(), purge=True)
     assert not home.path.exists()
     assert path.read_text() == merged
-    assert "--merge-kubeconfig" in caplog.text
-    assert f"mk8s-demo stays in {path}" in caplog.text
+    warnings = capfd.readouterr().err
+    assert "--merge-kubeconfig" in warnings
+    assert f"mk8s-demo stays in {path}" in warnings
 
 
 def test_reset_undoes_changes_to_our_entries_and_keeps_the_others(pki, home):
