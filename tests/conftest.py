@@ -20,6 +20,7 @@ from tests import kubectls, workers
 
 pytest_plugins = [
     "tests.cleanlogs",
+    "tests.cputime",
     "tests.deadlines",
     "tests.hostile",
     "tests.interrupts",
