@@ -1,4 +1,4 @@
-"""The kubectl versions that tests run with: the newest one here, and with ``--matrix`` older ones as well."""
+"""The kubectl versions that tests run with: the pinned one, and with ``--matrix`` older ones as well."""
 
 import functools
 import json
@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.testrunner._pinned import KUBECTL
 from minik8s.testrunner.prerequisites import KUBECTL_VERSION
 
 
@@ -40,13 +41,20 @@ def behind_dispatcher() -> str | None:
     return None
 
 
-def installed(*versions: str) -> dict[str, list[pytest.MarkDecorator]]:
-    """Return those of these ascending versions that are installed, each with the marks for its tests."""
-    found = list(filter(kubectl_of, versions))
-    return {version: [] if version == found[-1] else [pytest.mark.matrix] for version in found}
+def default() -> str:
+    """Return the pinned kubectl, or else the machine's."""
+    return kubectl_of(KUBECTL) or "kubectl"
 
 
-def binaries(*versions: str) -> list[object]:
-    """Return a fixture's parameters: the path of each installed version, or else the default kubectl."""
-    found = installed(*versions).items()
-    return [pytest.param(kubectl_of(v), id=f"kubectl.{v}", marks=marks) for v, marks in found] or ["kubectl"]
+def marks(version: str) -> list[pytest.MarkDecorator]:
+    """Return the marks for a test that needs exactly this version."""
+    needed = pytest.mark.skipif(
+        not kubectl_of(version), reason=f"needs kubectl {version}, which --all --matrix fetches"
+    )
+    return [needed] if version == KUBECTL else [needed, pytest.mark.matrix]
+
+
+def binaries(*older: str) -> list[object]:
+    """Return a fixture's parameters: the path of each older version, and that of the default one."""
+    repetitions = [pytest.param(kubectl_of(v), id=f"kubectl.{v}", marks=marks(v)) for v in older]
+    return [*repetitions, pytest.param(default(), id="kubectl")]

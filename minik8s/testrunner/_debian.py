@@ -1,9 +1,7 @@
 """Unpacks programs from another release of Debian for the tests, without installing them."""
 
-import fcntl
 import os
 import subprocess
-import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -11,18 +9,6 @@ from pathlib import Path
 from minik8s.componentbase.host import programs
 
 _MIRROR = "[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian"
-#: runc stays the machine's: the newest needs a newer C library.
-_ENGINE_PACKAGES = ("containerd", "docker.io", "docker-cli", "docker-buildx", "docker-compose")
-_ENGINE = Path(sys.prefix, "newest-engine")
-
-
-def newest_engine() -> Path:
-    """Return the ``usr`` directory of Debian unstable's Docker, with Compose and buildx. The first call fetches it."""
-    with _ENGINE.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not _ENGINE.exists():
-            unpack("sid", _ENGINE_PACKAGES, _ENGINE)
-    return _ENGINE / "usr"
 
 
 def unpack(suite: str, packages: Sequence[str], target: Path) -> None:

@@ -11,8 +11,9 @@ import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from minik8s.cluster import ClusterError
 from minik8s.componentbase.host.programs import run, run_attached
-from minik8s.testrunner import _debian
+from minik8s.testrunner import _pinned
 
 #: Program -> its packages on Debian and Ubuntu. A name that the distribution does not have is left out.
 SUITE = {
@@ -24,9 +25,10 @@ SUITE = {
     "containerd": "containerd",
     "curl": "curl",
     "dbus-daemon": "dbus-daemon",
-    "mmdebstrap": "mmdebstrap debian-archive-keyring",
+    "debian-archive-keyring": "debian-archive-keyring",
+    "mmdebstrap": "mmdebstrap",
     "docker": "docker.io docker-cli docker-buildx",
-    "docker-compose": "",  # see _FROM_DEBIAN_13
+    "docker-compose": "",  # see _pinned
     "docker-registry": "docker-registry",
     "dockerd": "docker.io",
     "ensurepip": "python3-venv",
@@ -37,7 +39,7 @@ SUITE = {
     "git": "git",
     "ip": "iproute2",
     "iptables": "iptables",
-    "kubectl": "",  # see _FROM_DEBIAN_13
+    "kubectl": "",  # see _pinned
     "mariadbd": "mariadb-server",
     "mke2fs": "e2fsprogs",
     "newuidmap": "uidmap",
@@ -82,8 +84,6 @@ _UNITS = {
 _OLDEST_KUBECTL = 27
 #: Even with ``--client``, gcloud's kubectl asks the current cluster for its version. These flags leave it none.
 KUBECTL_VERSION = ("version", "--client", "-o", "json", f"--kubeconfig={os.devnull}", "--server=http://127.0.0.1:1")
-#: Programs that are too old in Debian 12, and that Ubuntu lacks or names differently. Each has a package of its name.
-_FROM_DEBIAN_13 = ("docker-compose", "kubectl")
 #: The programs with which a package starts its services.
 _SERVICE_STARTERS = ("invoke-rc.d", "deb-systemd-invoke")
 
@@ -97,6 +97,8 @@ def is_available(program: str) -> bool:
     """
     if program == "ensurepip":
         return _output(sys.executable, "-m", "ensurepip", "--version") is not None
+    if program == "debian-archive-keyring":
+        return Path("/usr/share/keyrings/debian-archive-keyring.gpg").exists()
     if program == "docker-compose":
         return bool(compose_command())
     path = shutil.which(program)
@@ -120,27 +122,46 @@ def compose_command() -> tuple[str, ...]:
 def ensure(needed: Mapping[str, str]) -> str:
     """Install the missing programs with apt, if we are root and apt exists. In a terminal, ask first.
 
-    ``needed`` maps each program to its packages. Return a message on how to install those still missing, or an empty
-    string.
+    ``needed`` maps each program to its packages. If it names kubectl or Docker, known versions of those are fetched and
+    put at the front of PATH. Return a message on how to install the programs still missing, or an empty string.
     """
-    missing = [program for program in needed if not is_available(program)]
-    if missing and os.geteuid() == 0 and shutil.which("apt-get") and _may_install(missing, needed):
-        try:
+    has_apt = os.geteuid() == 0 and shutil.which("apt-get") is not None
+    missing = [program for program in needed if needed[program] and not is_available(program)]
+    if missing and has_apt and _may_install(missing, needed):
+        with _warning_of_failure():
             _install(missing, needed)
-        except subprocess.CalledProcessError as error:
-            print(f"warning: {' '.join(error.cmd[:2])} failed (its message is above)", file=sys.stderr)
-        is_available.cache_clear()
-        missing = [program for program in missing if not is_available(program)]
+    if "kubectl" in needed:
+        with _warning_of_failure():
+            _pinned.provide_kubectl(TOOLS)
+            _prepend_to_path(str(TOOLS))
+    if "dockerd" in needed and has_apt:
+        with _warning_of_failure():
+            _prepend_to_path(_pinned.docker_path(_pinned.docker_suite()))
+    is_available.cache_clear()
+    missing = [program for program in needed if not is_available(program)]
     if os.geteuid() != 0:  # root's programs are not on the PATH of Debian's users, and installing does not change that
         missing = [program for program in missing if not shutil.which(program, path="/usr/sbin:/sbin")]
     return _advice(missing, needed) if missing else ""
 
 
+@contextlib.contextmanager
+def _warning_of_failure() -> Iterator[None]:
+    try:
+        yield
+    except subprocess.CalledProcessError as error:
+        print(f"warning: {' '.join(error.cmd[:2])} failed (its message is above)", file=sys.stderr)
+    except ClusterError as error:
+        print(f"warning: {error}", file=sys.stderr)
+
+
+def _prepend_to_path(directories: str) -> None:
+    os.environ["PATH"] = os.pathsep.join([directories, os.environ.get("PATH", os.defpath)])
+
+
 def _may_install(missing: Sequence[str], needed: Mapping[str, str]) -> bool:
     if not sys.stdin.isatty():
         return True
-    packages = [*_packages(missing, needed), *(program for program in _FROM_DEBIAN_13 if program in missing)]
-    print(f"These tests need further packages: {' '.join(packages)}")
+    print(f"These tests need further packages: {' '.join(_packages(missing, needed))}")
     print("Install them with apt? Their services stay off. [y/N] ", end="", flush=True)
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
@@ -174,29 +195,13 @@ def _packages(programs: Sequence[str], needed: Mapping[str, str]) -> list[str]:
 def _install(missing: Sequence[str], needed: Mapping[str, str]) -> None:
     _apt("update")
     packages = _packages(missing, needed)
-    fetched = [program for program in _FROM_DEBIAN_13 if program in missing]
-    if fetched:
-        packages.append("debian-archive-keyring")
     print(f"installing with apt, for the tests: {' '.join(packages)}", flush=True)
     with _services_held_back() as option:
-        _apt("install", option, "--yes", "--no-install-recommends", "--no-upgrade", *packages)
+        _apt("install", option, "--yes", "--no-install-recommends", "--no-upgrade", "--no-remove", *packages)
     if shutil.which("systemctl"):
         for program in missing:
             for unit in _UNITS.get(program, "").split():
                 _output("systemctl", "disable", unit)
-    if fetched:
-        _fetch_from_debian_13(fetched)
-
-
-def _fetch_from_debian_13(programs: Sequence[str]) -> None:
-    """Unpack these programs from Debian 13's packages into TOOLS."""
-    print(f"fetching Debian 13's {' and '.join(programs)} into {TOOLS}", flush=True)
-    with tempfile.TemporaryDirectory() as name:
-        scratch = Path(name, "unpacked")
-        _debian.unpack("trixie", programs, scratch)
-        TOOLS.mkdir(exist_ok=True)
-        for program in programs:
-            shutil.move((scratch / "usr/bin" / program).resolve(), TOOLS / program)
 
 
 @contextlib.contextmanager
@@ -242,7 +247,9 @@ def docker_engine() -> Iterator[None]:
     print("starting dockerd for the tests", flush=True)
     with (
         tempfile.TemporaryFile("w+") as log,
-        subprocess.Popen(["dockerd"], stdout=log, stderr=log, start_new_session=True) as engine,
+        # /var/lib/docker may hold the user's containers, in the format of another version.
+        tempfile.TemporaryDirectory(prefix="mk8s-docker-", dir="/var/tmp", ignore_cleanup_errors=True) as data,
+        subprocess.Popen(["dockerd", f"--data-root={data}"], stdout=log, stderr=log, start_new_session=True) as engine,
     ):
         try:
             while engine.poll() is None and _output("docker", "info") is None:

@@ -124,15 +124,10 @@ async def namespace(api: Api) -> str:
     return name
 
 
-def kubectl_binaries() -> list[str]:
-    """Return the oldest and the newest kubectl that the tests know, or else the default one."""
-    return list(filter(None, map(kubectls.kubectl_of, ("1.27", "1.33")))) or ["kubectl"]
-
-
 Kubectl = Callable[..., str]
 
 
-@pytest.fixture(params=kubectls.binaries("1.27", "1.33"))
+@pytest.fixture(params=kubectls.binaries("1.27"))
 def kubectl(request: pytest.FixtureRequest, server: ApiServer) -> Kubectl:
     """Return a function that runs kubectl, asserts its exit code, and returns its output (with stderr on failure)."""
 

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.apiserver.conftest import Api, http_client, kubectl_binaries
+from tests import kubectls
+from tests.apiserver.conftest import Api, http_client
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.apiserver.history import compact
 from tests.apiserver.manifests import config_map
@@ -126,7 +127,7 @@ async def test_an_informer_streams_its_list_resumes_after_a_disconnect_and_relis
         api = Api(client)
         await api.create(COLLECTION, config_map("a", x="1"))
         process = await asyncio.create_subprocess_exec(
-            kubectl_binaries()[-1], f"--kubeconfig={kubeconfig}", f"--cache-dir={tmp_path}", "-v=6", "wait", "configmap/a",
+            kubectls.default(), f"--kubeconfig={kubeconfig}", f"--cache-dir={tmp_path}", "-v=6", "wait", "configmap/a",
             "--for=jsonpath={.data.x}=done", "--timeout=60s", env={**os.environ, "KUBE_FEATURE_WatchListClient": "true"},
             stderr=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
         )  # fmt: skip

@@ -48,7 +48,7 @@ class Shell:
         return found
 
 
-@pytest.fixture(params=kubectls.binaries("1.27", "1.30", "1.33"))
+@pytest.fixture(params=kubectls.binaries("1.27", "1.30"))
 async def kubectl(request: pytest.FixtureRequest, server: ApiServer) -> Shell:
     name = f"apply-{Path(request.param).name.replace('.', '-')}-{request.node.originalname.replace('_', '-')}"[
         :60

@@ -1,11 +1,14 @@
-"""A user's first hour, driven by an unmodified kubectl: the oldest on Docker, and the newest elsewhere."""
+"""A user's first hour, driven by an unmodified kubectl."""
 
 import json
 import re
 import shlex
 
+import pytest
+
+from tests import kubectls
 from tests.behaviour.pods import http_get
-from tests.e2e.running import deployment, eventually, kubectl_of, node_port_service, run
+from tests.e2e.running import deployment, eventually, node_port_service, run
 
 REQUESTS = 40
 CLIENT = f"for _ in $(seq {REQUESTS}); do {shlex.join(http_get('$WEB_SERVICE_HOST', seconds=60))}; done"
@@ -14,8 +17,10 @@ CLIENT = f"for _ in $(seq {REQUESTS}); do {shlex.join(http_get('$WEB_SERVICE_HOS
 class Session:
     """Runs one version of kubectl in the test's namespace."""
 
-    def __init__(self, cluster, version, image):
-        self.cluster, self.program, self.image = cluster, kubectl_of(version) or "kubectl", image
+    def __init__(self, cluster, program, image):
+        self.cluster = cluster
+        self.program = program
+        self.image = image
 
     def kubectl(self, command, *objects):
         manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
@@ -88,8 +93,9 @@ def inspect(session):
     eventually(lambda: re.match(events, session.kubectl(f"describe pod {pod}")), "its events")
 
 
-def test_basic_kubectl_workflow(cluster, namespace, deployment_name):
-    session = Session(cluster, "1.27" if deployment_name == "docker" else "1.33", "mk8s.local/host")
+@pytest.mark.parametrize("kubectl", kubectls.binaries("1.27"))
+def test_basic_kubectl_workflow(cluster, namespace, kubectl):
+    session = Session(cluster, kubectl, "mk8s.local/host")
     for step in (deploy_and_call, pass_configuration, scale_and_heal, update_and_roll_back, inspect):
         step(session)
     session.kubectl("delete all --all")

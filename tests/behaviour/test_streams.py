@@ -48,7 +48,7 @@ def services(cluster: Cluster) -> Iterator[str]:
         yield f"/api/v1/namespaces/{namespace}/services"
 
 
-@pytest.fixture(params=[*kubectls.binaries("1.27", "1.30", "1.33"), "mk8s"])
+@pytest.fixture(params=[*kubectls.binaries("1.27", "1.30"), "mk8s"])
 def binary(request: pytest.FixtureRequest) -> str:
     if request.param == "mk8s":
         return str(Path(sys.executable).with_name("mk8s"))

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests import forks
+from tests import forks, kubectls
 from tests.apiserver.harness import REPOSITORY, ApiServer, Pki, Store
 from tests.e2e.running import kubectl_of
 from tests.waiting import stretched
@@ -47,15 +47,8 @@ POD_STATUS: dict[str, Any] = {
 }
 
 
-def _kubectl() -> str:
-    """Return the path of ``kubectl.1.33``, the targeted version, if it is installed next to kubectl, else kubectl's."""
-    found = shutil.which("kubectl") or "kubectl"
-    versioned = Path(os.path.realpath(found)).with_name("kubectl.1.33")
-    return str(versioned) if versioned.exists() else found
-
-
-KUBECTL = _kubectl()
-#: mk8s imitates kubectl 1.33. Debian has 1.32, and the comparisons say where that differs.
+KUBECTL = shutil.which(kubectls.default()) or "kubectl"
+#: mk8s is compared with kubectl 1.33. Debian has 1.32, and the comparisons say where that differs.
 HAS_KUBECTL_1_33 = kubectl_of("1.33") is not None
 #: For comparisons of flags and messages that differ between kubectl versions.
 NEEDS_KNOWN_KUBECTL = pytest.mark.skipif(

@@ -15,6 +15,7 @@ from unittest import mock
 
 import pytest
 
+from minik8s.testrunner._pinned import docker_suite
 from tests import cleanlogs
 from tests.e2e.private_engine import PrivateEngine, private_engine
 from tests.e2e.running import ROOT
@@ -61,7 +62,7 @@ def _prepare_engine_data(folder: Path) -> Path:
     A build has no way to PyPI. After a change of the code, it starts from the previous build's cache.
     """
     recipe = b"".join((ROOT / name).read_bytes() for name in ("deploy/build-base-image.sh", "dependencies.lock"))
-    data = _CACHE / f"engine-{hashlib.sha256(recipe).hexdigest()[:12]}"
+    data = _CACHE / f"{docker_suite()}-{hashlib.sha256(recipe).hexdigest()[:12]}"
     built = data.with_suffix(".image")
     script = ("env", "-u", "MK8S_IMAGE", f"PYTHONPATH={folder}", sys.executable, "-P", "-c", _IMAGE_SCRIPT)
     copy_wheels = ("cp", "-r", str(_CACHE / "wheels"), str(folder))
@@ -70,7 +71,7 @@ def _prepare_engine_data(folder: Path) -> Path:
         if run(*script) == built.read_text():
             return data
     else:
-        run("rm", "-rf", *map(str, _CACHE.glob("engine-*")))
+        run("rm", "-rf", *map(str, _CACHE.glob(f"{docker_suite()}-*")))
     with private_engine(data if built.exists() else None) as engine, mock.patch.dict(os.environ, engine.variables):
         run("deploy/build-base-image.sh", BASE, timeout=1500)
         run("deploy/fetch-wheels.sh", str(_CACHE / "wheels"), timeout=600)

@@ -1,7 +1,7 @@
 """A Docker engine that a test may restart: it has its own data, and its own network, mount and PID namespaces.
 
 Its containers find it at ``/var/run/docker.sock``, and it has no route to the outside. It is set up as users have it:
-Debian's newest engine with the defaults of Docker 29, on a root mount that is shared, as under systemd.
+an engine of Debian's with the defaults of Docker 29, on a root mount that is shared, as under systemd.
 """
 
 import contextlib
@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from resource import RLIMIT_NOFILE, getrlimit
 
-from minik8s.testrunner._debian import newest_engine
+from minik8s.testrunner import _pinned
 from tests.waiting import eventually
 
 #: The namespaces' PID 1. It reaps orphans, and when its stdin closes the kernel kills everything else.
@@ -38,16 +38,16 @@ _WEIGHTS = {f"/sys/fs/cgroup/cpu/{_CGROUP}/cpu.shares": 3072, f"/sys/fs/cgroup/{
 
 
 class PrivateEngine:
-    def __init__(self, folder, holder, *, newest):
+    def __init__(self, folder, holder, suite):
         self.folder = folder
         self.host = f"unix://{folder}/docker.sock"
         self.network = f"/proc/{holder}/ns/net"
         pid = f"--pid=/proc/{holder}/ns/pid_for_children"
         self._enter = ["nsenter", f"--net={self.network}", f"--mount=/proc/{holder}/ns/mnt", pid]
         self._daemon = None
-        usr = newest_engine()
-        self._path = f"{usr}/sbin:{usr}/bin:{os.environ['PATH']}" if newest else os.environ["PATH"]
-        (folder / "daemon.json").write_text(json.dumps(_DOCKER_29 if newest else {}))
+        usr = _pinned.docker_clients(suite)
+        self._path = f"{_pinned.docker_path(suite)}:{os.environ['PATH']}"
+        (folder / "daemon.json").write_text(json.dumps({} if suite == _pinned.OLDEST_SUITE else _DOCKER_29))
         (folder / "client").mkdir()
         (folder / "client/cli-plugins").symlink_to(usr / "libexec/docker/cli-plugins")
         (folder / "bin").mkdir()
@@ -118,8 +118,8 @@ def _copy_data(source, target):
 
 
 @contextlib.contextmanager
-def private_engine(data=None, *, newest=True):
-    """Yield a running engine, which starts from saved ``data``. Unless ``newest``, it is the machine's version."""
+def private_engine(data=None, *, suite=None):
+    """Yield a running engine, which starts from saved ``data``. ``suite`` names another release of Debian for it."""
     folder = Path(tempfile.mkdtemp(prefix="mk8s-engine-"))  # short, as a socket's path must be
     command = ["unshare", "--net", "--pid", "--fork", "--mount-proc", sys.executable, "-c", _INIT]
     try:
@@ -128,7 +128,7 @@ def private_engine(data=None, *, newest=True):
             _copy_data(data, folder / "data")
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
             assert holder.stdout.readline() == "ready\n"
-            engine = PrivateEngine(folder, holder.pid, newest=newest)
+            engine = PrivateEngine(folder, holder.pid, suite or _pinned.docker_suite())
             try:
                 engine.start()
                 yield engine

@@ -11,8 +11,9 @@ from http.server import BaseHTTPRequestHandler
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from tests import kubectls
 from tests.apiserver.aggregation.sample import Sample, reply
-from tests.apiserver.conftest import ANY_STORE, Api, Kubectl, kubectl_binaries
+from tests.apiserver.conftest import ANY_STORE, Api, Kubectl
 from tests.apiserver.harness import TOKEN, ApiServer, Pki
 from tests.scrapes import total
 from tests.waiting import eventually_async
@@ -227,7 +228,7 @@ async def test_an_unavailable_extension_server_is_reported_and_recovers(api: Api
 
 
 @pytest.mark.binary("kubectl")
-@pytest.mark.parametrize("kubectl", kubectl_binaries()[-1:], indirect=True, ids=["newest"])
+@pytest.mark.parametrize("kubectl", [kubectls.default()], indirect=True, ids=["newest"])
 async def test_kubectl_get_apiservices_shows_each_backend(kubectl: Kubectl, api: Api, sample: Sample) -> None:
     shown = (await asyncio.to_thread(kubectl, "get", "apiservices")).splitlines()
     assert shown[0].split() == ["NAME", "SERVICE", "AVAILABLE", "AGE"]

@@ -10,7 +10,8 @@ import httpx
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from tests.apiserver.conftest import http_client, kubectl_binaries
+from tests import kubectls
+from tests.apiserver.conftest import http_client
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.waiting import eventually, eventually_async
 
@@ -84,7 +85,7 @@ def bind(name: str, role: str, user: str) -> Object:
 
 @pytest.fixture
 def kubectl(enforcing: ApiServer, tmp_path: Path) -> Callable[..., subprocess.CompletedProcess[str]]:
-    binary = kubectl_binaries()[-1]
+    binary = kubectls.default()
 
     def run(*args: str, stdin: Object | None = None) -> subprocess.CompletedProcess[str]:
         command = [binary, "--kubeconfig", str(enforcing.kubeconfig), f"--cache-dir={tmp_path}", *args]

@@ -8,7 +8,8 @@ import sys
 import pytest
 import yaml
 
-from tests.apiserver.conftest import ANY_STORE, Kubectl, kubectl_binaries
+from tests import kubectls
+from tests.apiserver.conftest import ANY_STORE, Kubectl
 from tests.apiserver.harness import REPOSITORY, ApiServer
 
 pytestmark = [pytest.mark.binary("kubectl"), ANY_STORE]
@@ -16,7 +17,7 @@ CRD, BACKUP = yaml.safe_load_all((REPOSITORY / "examples" / "03-kind.yaml").read
 NAME = CRD["metadata"]["name"]
 
 
-@pytest.mark.parametrize("kubectl", kubectl_binaries()[-1:], indirect=True, ids=["newest"])
+@pytest.mark.parametrize("kubectl", [kubectls.default()], indirect=True, ids=["newest"])
 def test_kubectl_can_create_explain_use_and_delete_a_crd(kubectl: Kubectl) -> None:
     scale = {"specReplicasPath": ".spec.keep", "statusReplicasPath": ".status.kept"}
     crd = json.loads(json.dumps(CRD))

@@ -17,9 +17,9 @@ PLAYS = [
         version,
         transcript,
         id=f"{version}-{transcript.name}",
-        marks=[pytest.mark.xdist_group(f"kubectl-{version}"), *marks],
+        marks=[pytest.mark.xdist_group(f"kubectl-{version}"), *kubectls.marks(version)],
     )
-    for version, marks in kubectls.installed(*VERSIONS).items()
+    for version in VERSIONS
     for transcript in read_all()
     if version in transcript.versions
 ]

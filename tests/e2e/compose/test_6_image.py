@@ -4,6 +4,7 @@ import os
 import re
 
 from minik8s.kubelet.network.namespaces import entered
+from minik8s.testrunner._pinned import OLDEST_SUITE
 from tests.e2e.compose.journey import MARKS, Terminal, assert_only_images_are_left, curl
 from tests.e2e.compose_stack import IMAGE, Composed, run
 from tests.e2e.private_engine import private_engine
@@ -35,9 +36,9 @@ def test_the_course_keeps_the_learners_files_on_the_host(clone: Composed, tmp_pa
     assert list(tmp_path.glob("mk8s-course/**/hello.yaml"))
 
 
-def test_small_stack_on_the_machines_older_engine(clone: Composed) -> None:
+def test_small_stack_on_the_oldest_engine(clone: Composed) -> None:
     """That is Docker 20.10 in Debian 12, with the classic image store."""
-    with private_engine(newest=False) as engine, entered(engine.network):
+    with private_engine(suite=OLDEST_SUITE) as engine, entered(engine.network):
         stack = Composed(clone.folder, engine)
         clone.shell(f"docker save {IMAGE} | docker --host={engine.host} load")
         stack.shell("docker compose -f docker-compose.yml -f small.yml up --wait")
