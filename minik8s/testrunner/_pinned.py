@@ -20,7 +20,7 @@ from minik8s.testrunner import _debian
 #: The minor version of the kubectl that the tests run by default.
 KUBECTL = "1.33"
 _KUBECTL_RELEASES = {"1.27": "v1.27.16", "1.30": "v1.30.14", "1.32": "v1.32.9", KUBECTL: "v1.33.4"}
-#: Upstream's default kubectl for linux/amd64, from a package registry, which networks that block downloads often mirror.
+#: That kubectl for linux/amd64, from a package registry: networks that block downloads often mirror those.
 _CONDA_PACKAGE = "https://conda.anaconda.org/conda-forge/linux-64/kubernetes-client-1.33.4-hc050d84_0.conda"
 _CONDA_SHA256 = "70e226ee1a834aa3d9d7010cdeebc5f51f52b0c370fb34e62a8ff1c8b4af32a1"
 
@@ -39,7 +39,7 @@ def docker_suite() -> str:
 
 
 def docker_engine(suite: str) -> Path:
-    """Return the ``usr`` directory with the dockerd and containerd of a release of Debian. The first call fetches it."""
+    """Return the ``usr`` directory with a Debian release's dockerd and containerd. The first call fetches it."""
     return _unpacked("engine", suite, _ENGINE_PACKAGES)
 
 
