@@ -100,6 +100,20 @@ def test_programs_are_run_in_one_way():
     assert not [path for path in callers if not path.startswith(MAY_CALL_SUBPROCESS)], f"use {MAY_CALL_SUBPROCESS[0]}"
 
 
+def test_trees_are_removed_in_one_way():
+    # These run before minik8s is installed, stand apart from it, or remove only the few files that they have written.
+    exempt = (
+        "minik8s/_installer/",
+        "minik8s/checkout.py",
+        "etcd_raft/",
+        "kubelet/images/host.py",
+        "benchmarks/",
+        "tests/",
+    )
+    callers = [str(path) for path in checked_files() if "rmtree" in (REPOSITORY / path).read_text()]
+    assert not [path for path in callers if not path.startswith(exempt)], "use minik8s/componentbase/host/trees.py"
+
+
 @pytest.mark.parametrize(
     ("source", "count"),
     [

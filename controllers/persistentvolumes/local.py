@@ -8,13 +8,13 @@ same itself. A hollow node has no disk, so its volumes have no directory.
 
 import asyncio
 import os
-import shutil
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import hollow, meta, v1, volumes
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.host import trees
 from minik8s.controllers._finalizers import remove_finalizer
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.persistentvolumes.controller import PROVISIONER_ANNOTATIONS
@@ -182,7 +182,7 @@ def _make_directory(path: Path) -> None:
 
 def _remove_directory(path: Path) -> None:
     if os.path.lexists(path):
-        shutil.rmtree(path)
+        trees.remove(path)
 
 
 def _needs_provisioning(claim: Object) -> bool:

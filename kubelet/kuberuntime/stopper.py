@@ -2,13 +2,13 @@
 
 import asyncio
 import logging
-import shutil
 from collections.abc import Collection
 from pathlib import Path
 
 import orjson
 
 from minik8s.apimachinery import v1
+from minik8s.componentbase.host import trees
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import loglinks
 from minik8s.kubelet.container import labels, spec
@@ -170,4 +170,4 @@ def _remove_log(log_file: Path) -> None:
 
 async def remove_logs(folder: Path) -> None:
     """Remove a log directory in a thread, since it may be large. Housekeeping retries what cannot be removed."""
-    await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
+    await asyncio.to_thread(trees.remove, folder, ignore_errors=True)

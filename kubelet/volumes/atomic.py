@@ -8,12 +8,13 @@ for nested mounts are real files and directories among the visible names, so tha
 import errno
 import os
 import secrets
-import shutil
 import stat
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
+
+from minik8s.componentbase.host import trees
 
 _DATA = "..data"
 _NEW_DATA = "..data_tmp"
@@ -53,7 +54,7 @@ def write(directory: Path, payload: Payload, *, group: int | None = None) -> boo
     try:
         _write_files(new_directory, payload, group)
     except OSError:
-        shutil.rmtree(new_directory, ignore_errors=True)  # otherwise each retry would fill the disk further
+        trees.remove(new_directory, ignore_errors=True)  # otherwise each retry would fill the disk further
         raise
     temporary = directory / _NEW_DATA
     temporary.unlink(missing_ok=True)
@@ -61,7 +62,7 @@ def write(directory: Path, payload: Payload, *, group: int | None = None) -> boo
     temporary.rename(data)
     _link(directory)
     if current is not None:
-        shutil.rmtree(current, ignore_errors=True)
+        trees.remove(current, ignore_errors=True)
     return True
 
 

@@ -6,8 +6,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from minik8s.componentbase.host import trees
 from minik8s.componentbase.linux import syscalls
-from minik8s.kubelet import trees
 
 log = logging.getLogger(__name__)
 

@@ -21,7 +21,7 @@ import minik8s
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.environment import isolated
-from minik8s.componentbase.host import programs
+from minik8s.componentbase.host import programs, trees
 from minik8s.learn import CourseError, Verdict, _calls, _carryover
 from minik8s.learn.buildspec import Build
 from minik8s.learn.course import Course
@@ -245,7 +245,7 @@ def _start_cluster() -> None:
 
 def _copy_package(target: Path) -> None:
     """Copy minik8s, laid out as in a wheel. The bytecode comes along, which saves the components seconds."""
-    shutil.rmtree(target, ignore_errors=True)
+    trees.remove(target, ignore_errors=True)
     package = Path(minik8s.__path__[0])
     folders = [package.parent / name for name in minik8s.TOP_LEVEL if not (package / name).is_dir()]
     for folder in (package, *folders):

@@ -11,7 +11,6 @@ import difflib
 import hashlib
 import os
 import shlex
-import shutil
 import sys
 from collections.abc import Callable, Generator, Iterator
 from functools import cached_property
@@ -29,7 +28,7 @@ from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.cluster.state.home import Home, flock
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import installation, statefile, system
+from minik8s.componentbase.host import installation, statefile, system, trees
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.learn import CourseError, Verdict
 from minik8s.learn.exercise import BUILT_IN, Exercise, find
@@ -122,7 +121,7 @@ class Course:
     def remove_scratch(self) -> None:
         scratch = Course(self._state / ".scratch")
         scratch.remove_cluster()
-        shutil.rmtree(scratch.folder, ignore_errors=True)
+        trees.remove(scratch.folder, ignore_errors=True)
 
     # -- the learner's files --
 

@@ -12,6 +12,7 @@ import tempfile
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
+from minik8s.componentbase.host import trees
 from minik8s.learn import CourseError, Verdict, build
 from minik8s.learn.course import NO_POD_NETWORK, Course
 from minik8s.learn.exercise import Exercise
@@ -66,7 +67,7 @@ def verify(course: Course, exercise: Exercise) -> Generator[Verdict]:
     description = exercise.description
 
     def outcome(script: str) -> Verdict:
-        shutil.rmtree(course.workspace(exercise), ignore_errors=True)
+        trees.remove(course.workspace(exercise), ignore_errors=True)
         course.start(exercise)
         if exercise.build:
             build.start(course, exercise)

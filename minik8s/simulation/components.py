@@ -5,7 +5,6 @@ bearer tokens, Raft ticks every 500 ms, and the leader election Leases are renew
 """
 
 import functools
-import shutil
 import tempfile
 from collections.abc import Coroutine
 from dataclasses import dataclass
@@ -22,6 +21,7 @@ from minik8s.apiserver.options import Options as ApiServerOptions
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, DNS_SERVICE_IP, SERVICE_CIDR
+from minik8s.componentbase.host import trees
 from minik8s.controllers import component as controllers
 from minik8s.controllers import options as controller_options
 from minik8s.etcd_raft import __main__ as etcd
@@ -143,7 +143,7 @@ class StoreMember(_SiteComponent):
     def crash(self, down: float | None = RESTART_SECONDS) -> None:
         """Cut the power, and start again after ``down`` seconds."""
         if self.running:
-            shutil.rmtree(self._folder(self.runs - 2), ignore_errors=True)
+            trees.remove(self._folder(self.runs - 2), ignore_errors=True)
             if self.disk.copy_surviving(self._folder(self.runs + 1), Random(self.process.random.random())):
                 self.note(f"disk {self.name} loses unsynced data")
         super().crash(down)

@@ -13,7 +13,7 @@ from typing import Any
 
 from minik8s import TOP_LEVEL
 from minik8s.checkout import ROOT
-from minik8s.componentbase.host import programs
+from minik8s.componentbase.host import programs, trees
 from minik8s.testrunner import _save_before_kill
 
 _DIRECTORY = ROOT / "build/coverage"
@@ -38,7 +38,7 @@ disable_warnings = no-data-collected, already-imported, include-ignored, trace-c
 def measured() -> Iterator[None]:
     """Measure the processes that start in the block, and then print the coverage of each package."""
     for directory in (_DIRECTORY, _save_before_kill.UNSAVED):
-        shutil.rmtree(directory, ignore_errors=True)
+        trees.remove(directory, ignore_errors=True)
         directory.mkdir(parents=True)
     shutil.copy(_save_before_kill.__file__, _PLUGIN)
     _CONFIG.write_text(_SETTINGS)

@@ -6,11 +6,11 @@ a reboot. The processes in the node's cgroup are killed, then the shims; their m
 
 import glob
 import os
-import shutil
 import signal
 from pathlib import Path
 
 from minik8s.componentbase import wait
+from minik8s.componentbase.host import trees
 from minik8s.componentbase.host.system import mount_points
 from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
@@ -79,7 +79,7 @@ def purge(root_dir: str, home: Path) -> list[str]:
             continue
     if mounts := _mounts(paths.state):
         return [*problems, f"{mounts[0]} is still mounted"]
-    shutil.rmtree(paths.state, ignore_errors=True)
+    trees.remove(paths.state, ignore_errors=True)
     return problems
 
 

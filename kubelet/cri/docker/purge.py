@@ -2,13 +2,13 @@
 
 import contextlib
 import os
-import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import docker
 
+from minik8s.componentbase.host import trees
 from minik8s.kubelet.cri.docker import _podcgroups
 from minik8s.kubelet.cri.docker.objects import ROOT_DIR, TYPE
 from minik8s.kubelet.network.cni import attachment
@@ -41,7 +41,7 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
         except OSError as error:
             problems.append(f"the pods' cgroups: {error}")
     problems += attachment.purge(Path(root, "docker", "network"))
-    shutil.rmtree(os.path.join(root, "docker"), ignore_errors=True)
+    trees.remove(os.path.join(root, "docker"), ignore_errors=True)
     return problems
 
 

@@ -17,7 +17,8 @@ import time
 from typing import Any
 
 from minik8s.componentbase import wait
-from minik8s.kubelet import criapi, trees
+from minik8s.componentbase.host import trees
+from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.native import devices, spec, usage
 from minik8s.kubelet.cri.native.images import NativeImages
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles

@@ -14,7 +14,7 @@ from pathlib import Path
 import orjson
 
 from minik8s.componentbase import wait
-from minik8s.kubelet import trees
+from minik8s.componentbase.host import trees
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import MARK, cgroup_key, default_store, state_directory
 from minik8s.kubelet.cri.shim.processes import kill_listed, start_time

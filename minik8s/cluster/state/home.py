@@ -24,8 +24,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state import roots
-from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.host import roots, statefile, system
 from minik8s.componentbase.linux.privileges import has_root, outer_user
 
 #: How much of a port reservation file is read; enough for about a thousand clusters.

@@ -14,8 +14,6 @@ import errno
 import json  # orjson refuses file names that are not UTF-8
 import os
 import re
-import shutil
-import stat
 from collections.abc import Iterable, Iterator
 from fnmatch import translate
 from functools import cache
@@ -25,7 +23,7 @@ from typing import Any
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.host import statefile, system, trees
 from minik8s.componentbase.linux import syscalls
 
 _RECORD = ".inventory.json"
@@ -228,7 +226,7 @@ class Inventory:
             if name in self.links:
                 notes.append(f"{self.links[name]}, to which {name} linked, is kept")
         elif name and self.entries.get(name) is not Kind.FOLDER and not any(k.startswith(f"{name}/") for k in kept):
-            remove_tree(path)
+            trees.remove(path)
         else:
             # What marks a cluster goes last, so that an interrupted removal can be repeated.
             for entry in sorted(os.listdir(path), key=lambda entry: (entry == _RECORD, entry in _MARKS)):
@@ -250,26 +248,13 @@ def _is_our_mount(name: str, point: Path) -> bool:
     return False
 
 
-def remove_tree(path: Path) -> None:
-    """Delete a directory that has no mounts, even if a pod has made parts of it read-only."""
-    try:
-        shutil.rmtree(path)
-    except PermissionError:
-        path.chmod(stat.S_IRWXU)
-        for parent, directories, _ in os.walk(path):
-            for directory in (Path(parent, name) for name in directories):
-                if not directory.is_symlink():
-                    directory.chmod(stat.S_IRWXU)
-        shutil.rmtree(path)
-
-
 def remove_secret_volumes(root_dir: Path) -> list[str]:
     """Remove a stopped node's secret volumes that were on the disk instead of a tmpfs, and return any errors."""
     problems = []
     for plugin in ("secret", "projected"):
         for volume in root_dir.glob(f"pods/*/volumes/kubernetes.io~{plugin}/*"):
             try:
-                shutil.rmtree(volume)
+                trees.remove(volume)
             except OSError as error:
                 problems.append(f"the secret volume {volume}: {error.strerror or error}")
     return problems

@@ -9,7 +9,7 @@ import os
 
 import minik8s
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state import roots
+from minik8s.componentbase.host import roots
 
 DEFAULT = "default"
 #: The name of the cluster that ``docker compose up`` runs in a clone, unless one in ``$MK8S_HOME`` has it.

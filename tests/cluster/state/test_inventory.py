@@ -130,16 +130,3 @@ def test_only_the_clusters_mounts_are_unmounted_and_a_missing_disk_is_an_error(h
     down.unmount(home.path)
     with pytest.raises(ClusterError, match="a disk was mounted there"):
         Inventory(home).require_data()
-
-
-def test_removing_a_read_only_tree_changes_nothing_behind_its_symlinks(tmp_path):
-    write(tmp_path, "volume/locked/file", "outside/file")
-    (tmp_path / "volume/link").symlink_to("../outside")
-    (tmp_path / "volume/locked").chmod(0o500)
-    (tmp_path / "outside").chmod(0o755)
-    # Root would meet no PermissionError.
-    with mock.patch("shutil.rmtree", wraps=shutil.rmtree, side_effect=[PermissionError, mock.DEFAULT]):
-        inventory.remove_tree(tmp_path / "volume")
-    assert not (tmp_path / "volume").exists()
-    assert (tmp_path / "outside/file").exists()
-    assert (tmp_path / "outside").stat().st_mode & 0o777 == 0o755

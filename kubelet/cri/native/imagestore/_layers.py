@@ -17,8 +17,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.pullcauses import PullCause
 from minik8s.componentbase import wait
-from minik8s.componentbase.host import diskspace, imagecache, programs, statefile
-from minik8s.kubelet import trees
+from minik8s.componentbase.host import diskspace, imagecache, programs, statefile, trees
 from minik8s.kubelet.cri.native.imagestore._owners import Mappings, Owners, current_mapping
 from minik8s.kubelet.cri.native.imagestore._seals import Seals
 from minik8s.kubelet.cri.native.imagestore.manifest import (

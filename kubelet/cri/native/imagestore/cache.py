@@ -30,8 +30,7 @@ from typing import NamedTuple
 import orjson
 
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.host import imagecache, statefile
-from minik8s.kubelet import trees
+from minik8s.componentbase.host import imagecache, statefile, trees
 from minik8s.kubelet.cri.native.imagestore._seals import Seals
 
 logger = logging.getLogger(__name__)

@@ -24,7 +24,7 @@ from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.host import statefile, system, trees
 from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -221,7 +221,7 @@ def remove_folder(folder: Path) -> None:
     mounts = mounts_below(folder)
     if mounts:
         raise ClusterError(f"{mounts[0]} is still mounted; {folder} was not removed")
-    inventory.remove_tree(folder)
+    trees.remove(folder)
 
 
 def mounts_below(folder: Path) -> list[str]:

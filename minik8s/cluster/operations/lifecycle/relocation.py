@@ -16,7 +16,7 @@ from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import programs, statefile
+from minik8s.componentbase.host import programs, statefile, trees
 
 _COPYING = ".copying"
 #: The records of running containers: their pids, network attachments and sockets.
@@ -96,7 +96,7 @@ def _claim_data(home: Home, progress: Progress) -> bool:
         staging.mkdir()
         copied = programs.run(["cp", "-a", target, staging / "data"], timeout=None)
         if copied.code:
-            inventory.remove_tree(staging)
+            trees.remove(staging)
             raise ClusterError(f"{copied.errors}\nto keep it on another disk, point {name} at a copy there")
         statefile.sync_tree(staging)
         statefile.write(staging / "name", os.fsencode(name))
@@ -114,7 +114,7 @@ def _finish_copy(home: Home) -> None:
         (staging / "data").rename(link)
         statefile.sync(link.parent)
     if staging.exists():
-        inventory.remove_tree(staging)
+        trees.remove(staging)
 
 
 def update_store(home: Home, spec: Spec, progress: Progress) -> None:

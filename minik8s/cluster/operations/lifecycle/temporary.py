@@ -11,7 +11,6 @@ This module imports little, so that the reaper starts in milliseconds.
 
 import fcntl
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -25,9 +24,9 @@ from minik8s.cluster.operations.lifecycle.down import take_down
 from minik8s.cluster.operations.lifecycle.up import up
 from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import roots
 from minik8s.cluster.state.environment import naming
 from minik8s.cluster.state.home import Home, root
+from minik8s.componentbase.host import roots, trees
 
 if TYPE_CHECKING:
     from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
@@ -140,7 +139,7 @@ def _remove(folder: Path) -> None:
         home = Home.at(path.parent)
         with home.locked(lambda: None):
             take_down(home, Progress(quiet=True), purge=True)
-    shutil.rmtree(folder, ignore_errors=True)
+    trees.remove(folder, ignore_errors=True)
 
 
 def _remove_orphans(parent: Path) -> None:

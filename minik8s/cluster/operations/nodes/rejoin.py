@@ -5,7 +5,6 @@ certificate expired, the store gone on without it, or it may have been restored 
 import asyncio
 import contextlib
 import datetime
-import shutil
 import socket
 import tempfile
 from collections.abc import Callable, Iterator
@@ -23,7 +22,7 @@ from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile
+from minik8s.componentbase.host import statefile, trees
 
 Preparation = Callable[[Home, Spec, Progress], object]
 
@@ -85,7 +84,7 @@ def derive_from_keys(home: Home, spec: Spec) -> None:
     contents = datadirs.read(home, next(iter(store_members(home).values())).directory)
     changes = DerivedObjects(contents.values, spec, home).changes()
     if changes and (copy := datadirs.rebuild(home, spec, contents.source, changes, rewinds=True)):
-        shutil.rmtree(copy.parent)  # the backup has the same
+        trees.remove(copy.parent)  # the backup has the same
 
 
 def replace_keys(home: Home, names: tuple[str, ...]) -> None:

@@ -22,7 +22,7 @@ from minik8s.cluster.state.failure import NoSpaceError
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import programs, statefile
+from minik8s.componentbase.host import programs, statefile, trees
 
 #: The program's exit code for data that it cannot use, and the signals with which a damaged database kills it.
 _DAMAGED = 3
@@ -117,7 +117,7 @@ def rebuild(
     }
     partial = home.path / _PARTIAL
     for leftover in (partial, home.path / _SUCCESSOR):
-        shutil.rmtree(leftover, ignore_errors=True)
+        trees.remove(leftover, ignore_errors=True)
     try:
         _run(home, "build", source, str(partial), request=request)
         is_on_a_node = not spec.members
@@ -125,7 +125,7 @@ def rebuild(
             return _refill(home, partial)
         statefile.publish_tree(partial, home.path / _SUCCESSOR)
     finally:
-        shutil.rmtree(partial, ignore_errors=True)
+        trees.remove(partial, ignore_errors=True)
     previous = home.path / "etcd"
     aside = put_aside(previous, home.path / _REPLACED) if previous.exists() else None
     finish_rebuild(home)
@@ -135,7 +135,7 @@ def rebuild(
 def reset_member(home: Home, member: str, identity: dict[str, Any]) -> Path | None:
     """Give a stopped member no data and a new ``identity`` in its cluster. Return where its previous data is kept."""
     partial = home.path / _PARTIAL
-    shutil.rmtree(partial, ignore_errors=True)
+    trees.remove(partial, ignore_errors=True)
     try:
         partial.mkdir(mode=0o700)
         _run(home, "join", None, str(partial / member), request=identity)
@@ -146,7 +146,7 @@ def reset_member(home: Home, member: str, identity: dict[str, Any]) -> Path | No
         aside = put_aside(directory, home.path / _REPLACED) if directory.exists() else None
         statefile.publish_tree(partial / member, directory)
     finally:
-        shutil.rmtree(partial, ignore_errors=True)
+        trees.remove(partial, ignore_errors=True)
     return aside
 
 
@@ -173,10 +173,10 @@ def finish_rebuild(home: Home) -> None:
     if (refill := home.path / _REFILL).exists():
         for member in os.listdir(refill):
             if (previous := _directories(home)[member] / "member").exists():
-                shutil.rmtree(previous)
+                trees.remove(previous)
             shutil.copytree(refill / member, _directories(home)[member], dirs_exist_ok=True)
             statefile.sync_tree(_directories(home)[member])
-        shutil.rmtree(refill.rename(home.path / _PARTIAL))
+        trees.remove(refill.rename(home.path / _PARTIAL))
         statefile.sync(home.path)
     if (home.path / _SUCCESSOR).exists() and not (home.path / "etcd").exists():
         (home.path / _SUCCESSOR).rename(home.path / "etcd")

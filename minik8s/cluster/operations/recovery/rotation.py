@@ -32,6 +32,7 @@ from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import wait
+from minik8s.componentbase.host import trees
 from minik8s.kubeclient import ApiError, Client, TransportError
 
 _RETRY_INTERVAL = 1.0
@@ -106,7 +107,7 @@ def _key_phases(home: Home, spec: Spec, progress: Progress) -> list[Phase]:
 
     def derive() -> None:
         if copy := write(keyobjects.DerivedObjects(read(), spec, home).changes()):
-            shutil.rmtree(copy.parent)  # the one from the revocation has the same, and more
+            trees.remove(copy.parent)  # the one from the revocation has the same, and more
 
     return [
         Phase("revoke", "delete the join tokens and CertificateSigningRequests", revoke, check=require_store),

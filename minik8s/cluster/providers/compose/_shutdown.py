@@ -5,7 +5,6 @@ An engine that starts after a crash of its own stops all containers, and then ta
 """
 
 import os
-import shutil
 import socket
 import subprocess
 import sys
@@ -26,6 +25,7 @@ from minik8s.cluster.providers.compose._containers import (
 )
 from minik8s.cluster.providers.compose._kubeconfig import remove_kubeconfig
 from minik8s.cluster.state.inventory import remove_secret_volumes
+from minik8s.componentbase.host import trees
 
 #: Between SIGTERM and SIGKILL, as `docker compose stop` gives any container.
 _POD_GRACE_SECONDS = 10
@@ -102,6 +102,6 @@ def remove_pods(nodes: list[Path], on_host: str, grace_period: int) -> None:
     processes = {node: subprocess.Popen([*purge, f"--root-dir={on_host}/{node.name}"], env=env) for node in nodes}
     for node, process in processes.items():
         if process.wait() == 0:
-            shutil.rmtree(node / "docker", ignore_errors=True)  # the runtime's records of them
+            trees.remove(node / "docker", ignore_errors=True)  # the runtime's records of them
             for problem in remove_secret_volumes(node):
                 print(f"error: {problem}", file=sys.stderr)
