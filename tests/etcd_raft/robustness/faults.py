@@ -131,16 +131,6 @@ async def isolate_and_kill(cluster: LinkedCluster, traffic: Traffic) -> None:
     await _restart(leader)
 
 
-async def isolate_and_lose(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """Isolate the leader, write to it, and lose it for good: if it has committed alone, it could never catch up."""
-    leader = await cluster.leader()
-    cluster.links.isolate(leader.name)
-    await asyncio.gather(traffic.put_at(leader.url), _replaced(cluster, leader))
-    leader.kill()
-    cluster.members.remove(leader)
-    cluster.links.heal(lose=True)
-
-
 async def move_leader(cluster: LinkedCluster, traffic: Traffic) -> None:
     """Transfer the leadership. Raft abandons a transfer after an election timeout, and an election may come first."""
 

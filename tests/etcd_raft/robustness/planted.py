@@ -8,6 +8,9 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
+#: Of the keys that the tests write.
+PREFIX = b"planted/"
+
 
 def stale_read() -> None:
     """Inject a bug: serve reads locally without confirming leadership."""
@@ -20,19 +23,21 @@ def stale_read() -> None:
 
 
 def lost_write() -> None:
-    """Inject a bug: acknowledge writes before they are in the WAL."""
+    """Inject a bug: acknowledge a client's writes, but keep them in memory."""
+    from minik8s.etcd_raft.mvcc.backend import Backend
     from minik8s.etcd_raft.wal import WAL
 
     write = WAL.write
-    late: list[Any] = []
 
-    def write_late(self: WAL, hard_state: Any, entries: Sequence[Any], snapshot: Any = None) -> bool:
-        late.extend(entries)
-        due = late[:] if len(late) > 20 else []
-        del late[: len(due)]
-        return write(self, hard_state, due, snapshot)
+    def write_until_a_client_does(self: WAL, hard_state: Any, entries: Sequence[Any], snapshot: Any = None) -> bool:
+        if not any(PREFIX in entry.data for entry in entries):
+            return write(self, hard_state, entries, snapshot)
+        # Neither file may be ahead of the other, or the member would refuse to start again.
+        WAL.write = lambda *_: False  # type: ignore[method-assign]
+        Backend.commit = lambda _: None  # type: ignore[method-assign]
+        return False
 
-    WAL.write = write_late  # type: ignore[method-assign]
+    WAL.write = write_until_a_client_does  # type: ignore[method-assign]
 
 
 def lonely_commit() -> None:
@@ -106,19 +111,18 @@ def hasty_notice() -> None:
     from minik8s.etcd_raft.mvcc.watch import WatchHub
     from minik8s.etcd_raft.server.watch import WatchStream
 
+    catch_up = WatchHub.catch_up
+
     def answer(self: WatchStream) -> None:
         if self._progress_requested:
             self._progress_requested = False
             self._respond(watch_id=-1)
-
-    # Bringing watchers up to date takes its time, so that notices find them behind.
-    catch_up, due = WatchHub.catch_up, _every(40)
-
-    def seldom(self: WatchHub) -> bool:
-        return catch_up(self) if due() else True
+            WatchHub.catch_up = catch_up  # type: ignore[method-assign]
+            self._service.node.wake()
 
     WatchStream._answer_progress = answer  # type: ignore[method-assign]
-    WatchHub.catch_up = seldom  # type: ignore[method-assign]
+    # Watchers stay behind until the first notice, so that it is sure to find them there.
+    WatchHub.catch_up = lambda _: False  # type: ignore[method-assign]
 
 
 BUGS: dict[str, Callable[[], Any]] = {

@@ -55,11 +55,6 @@ class Traffic:
                 await self._get(client, self.prefix, self.end)
                 await asyncio.sleep(self.random.random() * self.rest * 4)
 
-    async def put_at(self, url: str) -> None:
-        """Write to one member. If it is cut off, its random clients may all be waiting for a read."""
-        async with EtcdClient([url], timeout=1.0) as client:
-            await self._put(client, self.keys[0])
-
     async def _one(self, client: EtcdClient) -> None:
         roll = self.random.random()
         key, other = self.random.sample(self.keys, 2)
