@@ -1,5 +1,6 @@
 """Three example applications, each exercised through use, an upgrade and a power loss of its nodes."""
 
+import re
 import threading
 import urllib.error
 import urllib.request
@@ -24,6 +25,11 @@ def ask(url: str, said: str | None = None, host: str = "") -> str:
         return str(answer.read().decode())
 
 
+def distinct_lines(text: str) -> list[str]:
+    """Return each line once. A POST is sent again if its reply is lost, and may then be stored twice."""
+    return list(dict.fromkeys(text.splitlines()))
+
+
 def lose_power(cluster: Cluster) -> None:
     for node in cluster.nodes:
         cluster.reboot(node)
@@ -34,8 +40,15 @@ def test_guestbook_keeps_its_entries_through_upgrade_and_power_loss(cluster: Clu
     assert cluster.own
     cluster.apply(EXAMPLES / "07-guestbook.yaml")
     page = f"http://{cluster.own.spec.reached_at('node-1')}:30087/"
-    assert cluster.wait_until(lambda: ask(page, "Ada was here"), 60) == "thank you, guest 1\n"
-    cluster.wait_until(lambda: ask(page) == "Ada was here\n", 30, "the copies have it")
+
+    def sign(entry: str, thanks: str) -> None:
+        reply = cluster.wait_until(lambda: ask(page, entry), 60)
+        guest = re.fullmatch(rf"{thanks}, guest (\d+)\n", reply)
+        assert guest, reply
+        line = int(guest[1]) - 1
+        cluster.wait_until(lambda: ask(page).splitlines()[line] == entry, 60, f"the replicas have guest {guest[1]}")
+
+    sign("Ada was here", "thank you")
 
     book: dict[str, Any] = cluster.get("configmap/guestbook")
     polite = book["data"]["page.py"].replace("thank you", "many thanks")
@@ -49,12 +62,13 @@ def test_guestbook_keeps_its_entries_through_upgrade_and_power_loss(cluster: Clu
     cluster.kubectl("rollout", "status", "deployment/guestbook", "--timeout=60s")
     # Until the last of the old pods is gone, one may still be asked.
     cluster.wait_until(lambda: len(cluster.list("pods", "app=guestbook")) == 2, 60, "only new pods are there")
-    assert cluster.wait_until(lambda: ask(page, "Grace, too"), 60) == "many thanks, guest 2\n"
+    sign("Grace, too", "many thanks")
 
     lose_power(cluster)
-    cluster.wait_until(lambda: ask(page) == "Ada was here\nGrace, too\n", 90, "nothing is lost")
-    # One pod has answered. The proxy may still send this request to the other, which may not be back.
-    assert cluster.wait_until(lambda: ask(page, "and Edsger"), 60) == "many thanks, guest 3\n"
+    entries = ["Ada was here", "Grace, too"]
+    cluster.wait_until(lambda: distinct_lines(ask(page)) == entries, 90, "nothing is lost")
+    sign("and Edsger", "many thanks")
+    assert distinct_lines(cluster.wait_until(lambda: ask(page), 60))[:2] == entries
 
 
 @pytest.mark.binary("mariadbd")
@@ -66,8 +80,9 @@ def test_blog_keeps_its_posts_and_scales_under_load(cluster: Cluster, namespace:
     def blog(said: str | None = None) -> str:
         return ask(page, said, "blog.example")
 
-    assert cluster.wait_until(lambda: blog("Hello, wörld'; drop table posts"), 90) == "posted\n"
-    assert cluster.wait_until(blog, 60) == "# My blog\nHello, wörld'; drop table posts\n"
+    post = "Hello, wörld'; drop table posts"
+    assert cluster.wait_until(lambda: blog(post), 90) == "posted\n"
+    assert distinct_lines(cluster.wait_until(blog, 60)) == ["# My blog", post]
 
     over = threading.Event()
 
@@ -91,7 +106,7 @@ def test_blog_keeps_its_posts_and_scales_under_load(cluster: Cluster, namespace:
     cluster.kubectl("set", "env", "deployment/blog", "TITLE=Our blog")
     cluster.kubectl("rollout", "status", "deployment/blog", "--timeout=60s")
     lose_power(cluster)
-    cluster.wait_until(lambda: blog() == "# Our blog\nHello, wörld'; drop table posts\n", 90, "nothing is lost")
+    cluster.wait_until(lambda: distinct_lines(blog()) == ["# Our blog", post], 90, "nothing is lost")
 
 
 def test_indexed_job_results_are_reported_by_a_nightly_cronjob(cluster: Cluster, namespace: str, clock: Clock) -> None:
