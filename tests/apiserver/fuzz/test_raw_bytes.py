@@ -3,16 +3,17 @@
 import asyncio
 import contextlib
 import random
+import socket
 import ssl
 
+import httptools
+
 from tests.apiserver.conftest import Api
-from tests.apiserver.fuzz.wire import Connection, ResourceUsage, request
+from tests.apiserver.fuzz.wire import ANSWER_SECONDS, Connection, ResourceUsage, request
 from tests.apiserver.harness import TOKEN, ApiServer
 from tests.waiting import eventually, stretched
 
 SEED, DAMAGED, AT_ONCE = 20260103, 500, 16
-#: Long enough to get a response if the data turns out to be a complete request.
-LISTEN_SECONDS = 0.05
 _PODS = b"/api/v1/namespaces/default/pods"
 _AUTHORIZATION = b"Authorization: Bearer " + TOKEN.encode()
 _START = (
@@ -76,31 +77,54 @@ async def _connections_closed(server: ApiServer, before: ResourceUsage) -> None:
     )
 
 
-async def _say(api: Api, server: ApiServer, raw: bytes) -> bytes:
-    """Return the bytes that the server sends until it closes the connection, or has had the time to respond."""
+class _Requests:
+    """Counts the responses that some bytes call for: one for each whole request, and one for an invalid rest."""
+
+    def __init__(self, raw: bytes) -> None:
+        self.count = 0
+        self.is_invalid = False
+        try:
+            httptools.HttpRequestParser(self).feed_data(raw)
+        except httptools.HttpParserUpgrade:
+            pass  # the rest belongs to the session
+        except httptools.HttpParserError:
+            self.count += 1
+            self.is_invalid = True
+
+    def on_message_complete(self) -> None:
+        self.count += 1
+
+
+async def _say(server: ApiServer, raw: bytes) -> bytes:
+    """Send the bytes, and return all that the server sends until it closes the connection.
+
+    It must answer each request or close. It may only wait for the rest of a truncated one, until we end our side.
+    """
     connection = Connection(server)
     reader, writer = await connection.streams()
-    heard = bytearray()
-
-    async def listen() -> None:
-        with contextlib.suppress(ConnectionError, ssl.SSLError):
-            while data := await reader.read(65536):
-                heard.extend(data)
-
-    listening = asyncio.create_task(listen())
+    requests = _Requests(raw)
+    if requests.is_invalid:  # it may be truncated too, and a server need not judge a request before its end
+        raw += b"\r\n" * 64
+    heard = b""
     try:
         writer.write(raw)
-        await asyncio.wait([listening], timeout=LISTEN_SECONDS)
-        if not heard and not listening.done():
-            await api.get(f"{_PODS.decode()}/absent", 404)  # a busy server has now got past the earlier request
-            await asyncio.wait([listening], timeout=LISTEN_SECONDS)
+        async with asyncio.timeout(ANSWER_SECONDS):
+            with contextlib.suppress(ConnectionError, ssl.SSLError):
+                while heard.count(b"HTTP/1.1 ") < requests.count and (data := await reader.read(65536)):
+                    heard += data
+                with contextlib.suppress(OSError, ValueError):  # the server has closed it already
+                    if tcp := writer.get_extra_info("socket"):
+                        tcp.shutdown(socket.SHUT_WR)
+                while data := await reader.read(65536):
+                    heard += data
+    except TimeoutError:
+        raise AssertionError(f"no response, and still open: {raw[:3000]!r}\n{heard[:2000]!r}") from None
     finally:
-        listening.cancel()
         await connection.close()
-    return bytes(heard)
+    return heard
 
 
-async def test_corrupted_requests_get_a_client_error_or_no_response(api: Api, server: ApiServer) -> None:
+async def test_corrupted_requests_are_answered_or_closed_without_a_server_error(api: Api, server: ApiServer) -> None:
     r = random.Random(SEED)
     left = iter([damaged(r) for _ in range(DAMAGED)])
     answered = 0
@@ -108,7 +132,7 @@ async def test_corrupted_requests_get_a_client_error_or_no_response(api: Api, se
     async def client() -> None:
         nonlocal answered
         for raw in left:
-            heard = await _say(api, server, raw)
+            heard = await _say(server, raw)
             answered += heard.startswith(b"HTTP/1.1 ")
             for status in (b"500", b"502"):
                 assert b"HTTP/1.1 %b " % status not in heard, f"seed {SEED}: {raw[:3000]!r}\n{heard[:2000]!r}"
@@ -116,7 +140,7 @@ async def test_corrupted_requests_get_a_client_error_or_no_response(api: Api, se
     async with asyncio.TaskGroup() as clients:
         for _ in range(AT_ONCE):
             clients.create_task(client())
-    assert answered > DAMAGED / 4
+    assert answered > DAMAGED * 3 / 4
     await _alive(api)
 
 
@@ -160,12 +184,11 @@ async def test_garbage_after_an_upgrade_ends_the_session_only(api: Api, server: 
     r = random.Random(SEED)
     for upgrade in _START[2:4] * 10:
         heard = await _say(
-            api,
             server,
             upgrade + r.choice([r.randbytes(300), b"\x80\x03\x00\x01\x01\xff\xff\xff", b"\x88\x80\0\0\0\0", _START[0]]),
         )
-        assert heard.count(b"HTTP/1.1 ") <= 1, heard
-        assert not heard or heard.startswith(b"HTTP/1.1 404 "), heard
+        assert heard.count(b"HTTP/1.1 ") == 1, heard
+        assert heard.startswith(b"HTTP/1.1 404 "), heard
     await _alive(api)
 
 
