@@ -1,6 +1,7 @@
 """A cluster's network behind the host's firewall, in a network namespace that plays the host."""
 
 import contextlib
+import json
 import os
 import socket
 import subprocess
@@ -14,6 +15,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.machines.lan import Lan
 from tests.security.wires import inside, run, sysctl
+from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "nft")]
 
@@ -64,14 +66,43 @@ def ruleset():
     return [line for line in lines if line and not line.startswith(("table", "chain ", "}", "type"))]
 
 
-def connects(source, target, address, seconds=20.0):
+@contextlib.contextmanager
+def client_and_address(source, target, address):
     with inside(target):
         server = socket.create_server((address, 0))
     with inside(source):
         client = socket.socket()
     with server, client:
-        client.settimeout(seconds)
-        return client.connect_ex(server.getsockname()) == 0
+        yield client, server.getsockname()
+
+
+def connects(source, target, address):
+    with client_and_address(source, target, address) as (client, server):
+        client.settimeout(20)
+        return client.connect_ex(server) == 0
+
+
+def counted(name):
+    return json.loads(run("nft", "--json", "list", "counter", "ip", "witness", name))["nftables"][-1]["counter"][
+        "packets"
+    ]
+
+
+def is_filtered(source, target, address):
+    """Return whether a connection's first packet reaches the host's firewall, and does not leave it."""
+    with client_and_address(source, target, address) as (client, server):
+        chains = "".join(
+            f"chain {hook} {{ type filter hook {hook} priority 1000; tcp dport {server[1]} counter name {name}; }}\n"
+            for hook, name in (("prerouting", "arrived"), ("input", "passed"), ("forward", "passed"))
+        )
+        load("nft -f -", f"table ip witness {{ counter arrived {{}}\n counter passed {{}}\n {chains} }}\n")
+        try:
+            client.setblocking(False)
+            client.connect_ex(server)
+            eventually(lambda: counted("arrived"), "the packet reaches the host")
+            return not counted("passed")
+        finally:
+            run("nft", "delete", "table", "ip", "witness")
 
 
 @pytest.mark.parametrize("iptables", [True, False], ids=["with iptables", "without"])
@@ -88,8 +119,10 @@ def test_only_the_bridge_passes_the_firewall_and_removal_restores_it(lan, spec, 
     assert connects(host, node, spec.node_address("node-1"))
     assert connects(node, neighbour, lan.addresses["neighbour"])
     run("ip", "-n", neighbour, "route", "add", spec.subnet, "via", lan.addresses["host"])
-    assert not connects(neighbour, host, lan.addresses["host"], 0.2)
-    assert not connects(neighbour, node, spec.node_address("node-1"), 0.2)
+    assert is_filtered(neighbour, host, lan.addresses["host"])
+    assert is_filtered(neighbour, node, spec.node_address("node-1"))
+    assert not is_filtered(node, host, spec.host_address)
+    assert not is_filtered(node, neighbour, lan.addresses["neighbour"])
     assert "incompatible" not in run("iptables-save")
     assert network.remove(spec, OWNER) == []
     assert ruleset() == before
