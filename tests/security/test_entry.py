@@ -31,7 +31,7 @@ async def test_container_cannot_overwrite_the_host_interpreter_via_proc_self_exe
     assert said == "Read-only file system"
 
 
-# Waits for a process that enters, takes its last socket, and names another process on it.
+# Waits for each process that enters, and reports which of its sockets it can take. It names another process on them.
 STEAL = """
 import ctypes, marshal, os, socket, sys
 victim = marshal.dumps({"pid": int(sys.argv[1])}, 2)
@@ -44,16 +44,17 @@ while True:
             target = os.pidfd_open(int(pid))
         except OSError:
             continue
-        for number in range(40, 2, -1):
+        for number in range(40, -1, -1):
             fd = syscall(438, target, number, 0)  # pidfd_getfd
             if fd < 0:
                 continue
+            if number == 0:  # it has become the command, and has no socket left
+                known.add(pid)
+                print("searched", flush=True)
             try:
                 with socket.socket(fileno=fd) as taken:
                     taken.send(b"i" + victim)
-                known.add(pid)
                 print("sent", flush=True)
-                break
             except OSError:
                 os.close(fd)
         os.close(target)
@@ -77,11 +78,16 @@ async def test_pod_cannot_make_the_monitor_kill_an_arbitrary_pid(node: Node, cap
         async def watching() -> bool:
             return "watching" in log.read_text()
 
-        await node.until(watching, "the thief to watch")
-        for _ in range(3):
-            with pytest.raises((TimeoutError, RuntimeServiceError)):
+        async def searched_three() -> bool:
+            with pytest.raises(TimeoutError):  # at which the monitor kills the pid that it was told
                 await node.runtime.exec_sync(thief, ["sleep", "30"], 0.3)
+            return log.read_text().count("searched") >= 3
+
+        await node.until(watching, "the thief to watch")
+        await node.until(searched_three, "the thief to search three processes")
         assert start_time(victim.pid), f"the monitor killed a process of the host: {log.read_text()}"
+        if not capabilities:
+            assert "sent" not in log.read_text()
     finally:
         if victim.returncode is None:
             victim.kill()
@@ -91,7 +97,7 @@ async def test_pod_cannot_make_the_monitor_kill_an_arbitrary_pid(node: Node, cap
 async def test_launcher_descriptors_cannot_be_used_as_the_working_directory(node: Node) -> None:
     sandbox = await node.sandbox()
     for number in range(16, 34):
-        with pytest.raises(RuntimeServiceError):
+        with pytest.raises(RuntimeServiceError, match=rf"/proc/self/fd/{number}: (No such file or|Not a) directory"):
             await node.run(sandbox, "pwd", f"fd-{number}", working_dir=f"/proc/self/fd/{number}")
 
 
@@ -117,10 +123,11 @@ async def test_pause_process_gives_no_access_to_the_host(node: Node) -> None:
 async def test_device_node_created_in_a_container_cannot_open_a_host_device(node: Node) -> None:
     sandbox = await node.sandbox()
     device = os.stat("/dev/loop-control").st_rdev
-    script = f"mknod /dev/mine c {os.major(device)} {os.minor(device)} && true 2>&1 < /dev/mine && echo opened"
+    script = f"mknod /dev/mine c {os.major(device)} {os.minor(device)} && echo created && cat /dev/mine"
     for security in (SecurityContext(), SecurityContext(add_capabilities=["MKNOD"])):
         said = await node.output(sandbox, f"({script}) 2>&1; true", security=security)
-        assert "opened" not in said
+        # Where the kernel cannot limit devices, the container has no CAP_MKNOD.
+        assert said in (f"{step}: /dev/mine: Operation not permitted" for step in ("created\ncat", "mknod"))
 
 
 async def test_fifo_at_etc_passwd_does_not_block_container_start(node: Node) -> None:
@@ -155,9 +162,17 @@ async def test_passwd_entry_with_a_numeric_name_cannot_map_the_user_to_root(node
 
 async def test_pids_limit_applies_to_the_whole_pod(node: Node) -> None:
     sandbox = await node.sandbox(pids_limit=20)
-    await node.run(sandbox, "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do sleep 60 & done; wait", "neighbour")
-    bomb = "i=0; while [ $i -lt 30 ]; do sleep 60 & i=$((i+1)); done; echo all"
-    assert "all" not in await node.output(sandbox, f"({bomb}) 2>&1; true")
+    twelve = "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do sleep 60 & done; echo all"  # within the limit, but not twice
+    neighbour = await node.run(sandbox, f"{twelve}; wait", "neighbour")
+    log = Path((await node.runtime.container_status(neighbour)).log_path)
+
+    async def has_forked() -> bool:
+        return "all" in log.read_text()
+
+    await node.until(has_forked, "the neighbour's processes")
+    said = await node.output(sandbox, f"({twelve}) 2>&1; true")
+    assert "fork" in said
+    assert "all" not in said
 
 
 async def test_strict_supplemental_groups_policy_ignores_image_groups(node: Node, tmp_path: Path) -> None:
