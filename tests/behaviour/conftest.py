@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.network.namespaces import entered
+from tests.behaviour import denials
 from tests.behaviour.deployments import MARKS, SHAPES, STARTERS, Attached
 from tests.behaviour.differences import COMMANDS
 
@@ -45,6 +46,21 @@ def _clusters(_clusters, tmp_path_factory):
 def _beside_the_cluster(cluster):
     with entered(cluster.network) if isinstance(cluster, Attached) else contextlib.nullcontext():
         yield
+
+
+@pytest.fixture(scope="package")
+def _checked_for_denials():
+    """Provide a set of clusters, whose logs are read after the last behaviour test, in whatever order they ran."""
+    clusters = set()
+    yield clusters
+    for cluster in clusters:
+        denials.assert_none(cluster)
+
+
+@pytest.fixture(autouse=True)
+def _no_component_is_denied(cluster, deployment_name, _checked_for_denials):
+    if deployment_name == "native":
+        _checked_for_denials.add(cluster)
 
 
 @pytest.fixture

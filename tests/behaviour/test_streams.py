@@ -18,11 +18,9 @@ import pytest
 
 from minik8s.testing import Cluster
 from tests import kubectls
-from tests.e2e.running import deployment, eventually, record, run
+from tests.e2e.running import deployment, eventually, run
 from tests.waiting import stretched
 
-#: Other tests of the shared cluster are denied on purpose, as users and service accounts of their own.
-COMPONENT_DENIED = re.compile(r'forbidden: User "(minik8s:|system:(?!anonymous|serviceaccount:(?!kube-system:)))')
 ECHO = "while read line; do echo got $line; done"
 
 
@@ -156,20 +154,3 @@ def test_kubectl_proxy_and_raw_requests_reach_workloads(cluster: Cluster, servic
         with urllib.request.urlopen(f"http://{address}{services}/web:http/proxy", timeout=stretched(10)) as page:
             assert page.url.endswith("/services/web:http/proxy/")
             assert page.read().startswith(b"web-")
-
-
-@pytest.mark.native_only
-def test_no_component_was_denied_by_authorization(cluster: Cluster) -> None:
-    """Every request so far passed RBAC and the node authorizer; no component is in ``system:masters``.
-
-    Two denials are expected. As upstream, a kubelet may read a pod's dependencies before it learns that the pod is
-    gone. And a component may upload spans before it learns that tracing is off.
-    """
-    for log in cluster.home.logs.glob("*.log"):
-        expected = ["no relationship found", "/debug/tracing/spans"]
-        if log.name.startswith("apiserver"):  # other tests borrow a node's identity, so go by the kubelets' own logs
-            expected.append('User "system:node:')
-        lines = [line for line in log.read_text().splitlines() if not any(text in line for text in expected)]
-        refused = [line for line in lines if COMPONENT_DENIED.search(line)]
-        assert not refused, f"{log.name}: " + "\n".join(refused)
-    assert "--authorization-mode=Node,RBAC" in record(cluster.home, "apiserver-0").command
