@@ -4,12 +4,10 @@ import ast
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.checkout import source_path
+import minik8s
+from minik8s.checkout import ROOT, source_path
 
-PACKAGES = (
-    "addons", "apimachinery", "apiserver", "cli", "cloud", "cluster", "componentbase", "controllers", "etcd_raft", "kubeclient", "kubelet",
-    "learn", "operatorcheck", "proxy", "scheduler", "testing",
-)  # fmt: skip
+PACKAGES = (*minik8s.TOP_LEVEL, *sorted(path.parent.name for path in ROOT.glob("minik8s/*/__init__.py")))
 
 #: Circles that are right as they are, and why.
 ALLOWED = {
