@@ -180,3 +180,19 @@ def test_archives_also_load_into_a_docker_engine(tmp_path: Path, capsys: pytest.
         assert name in capsys.readouterr().out
     finally:
         assert main([*engine, "rm", name, other]) == 0
+
+
+def test_an_archive_may_omit_a_layer_that_the_store_has_whole(tmp_path: Path, capsys) -> None:
+    base = tar_of(("base", b"B"))
+    first = build([base], compress=False)
+    second = build([base, tar_of(("own", b"2"))], compress=False)
+    files = docker_files((second, ["shop:2"]))
+    thin = packed({name: data for name, data in files.items() if data != base})
+    assert load(tmp_path, thin) == 1
+    assert "the archive lacks" in capsys.readouterr().err
+    assert load(tmp_path, packed(docker_files((first, ["shop:1"])))) == 0
+    assert load(tmp_path, thin) == 0
+    store = ImageStore(str(tmp_path / "store"))
+    assert store.image("shop:2").size == 2 * len(base)
+    (store.layers / store.files("shop:1").lower[0] / "base").unlink()
+    assert load(tmp_path, thin) == 1

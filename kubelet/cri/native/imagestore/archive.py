@@ -174,6 +174,14 @@ class Archive:
             file.unlink()
             raise DigestMismatch(f"{blob.digest} has a content with digest {actual}")
 
+    def omits(self, blob: Blob) -> bool:
+        """Return whether the archive leaves a blob out, as it may a layer that the store has."""
+        location = self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
+        opened_file = self._files.open(location.name)
+        if opened_file is not None:
+            os.close(opened_file[0])
+        return opened_file is None
+
     # Archive contents
 
     def _document(self, name: str) -> bytes | None:
@@ -243,8 +251,8 @@ class Archive:
             self._blobs[str(digest)] = location
         name = self._blobs[str(digest)].name
         opened_file = self._files.open(name)
-        if opened_file is None:
-            raise InvalidImage(f"the archive lacks {name[:100]!r}")
+        if opened_file is None:  # see omits
+            return {"digest": digest, "size": 0}
         descriptor, _offset, size = opened_file
         os.close(descriptor)
         return {"digest": digest, "size": size}

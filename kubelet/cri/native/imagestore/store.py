@@ -142,6 +142,25 @@ class ImageStore:
             volumes=tuple(volumes) if isinstance(volumes, dict) else (),
         )
 
+    def contents(self, image_id: str) -> tuple[Entry, list[str]]:
+        """Return the ``config`` section of a stored image's configuration, and its diff ids, the lowest first."""
+        entry = self._index.entries()[image_id]
+        return entry["config"], entry["diff_ids"]
+
+    async def held_layers(self, diff_ids: Iterable[str]) -> dict[str, int]:
+        """Return the size of each of these layers that a stored image has whole. An archive may omit those."""
+        sizes: dict[str, int] = {}
+        for entry in self._index.entries().values():
+            shares = [entry["size"] // len(entry["diff_ids"]) for _ in entry["diff_ids"]]  # older ones have the sum
+            sizes.update(zip(entry["diff_ids"], entry.get("sizes", shares), strict=True))
+        held = {}
+        for diff_id in sizes.keys() & diff_ids:
+            name = layer_name(diff_id)
+            is_usable = (self.layers / name).is_dir() and await self._layers.owners(name) is not Owners.UNMAPPED
+            if is_usable and not await self._layers.is_broken(name):
+                held[diff_id] = sizes[diff_id]
+        return held
+
     async def prepare(self, name: str) -> bool:
         """Adapt an image to this process's id mapping. Return False if it is missing, or must be pulled again.
 
@@ -348,12 +367,15 @@ class ImageStore:
         if lacks_platform:
             _platforms.check_configuration(config)
         settings, diff_ids = configuration(config, len(image_manifest.layers))
-        await self._layers.fetch(source, list(zip(image_manifest.layers, diff_ids, strict=True)))
+        layers = list(zip(image_manifest.layers, diff_ids, strict=True))
+        omitted = [] if isinstance(source, Registry) else [diff_id for blob, diff_id in layers if source.omits(blob)]
+        held = await self.held_layers(omitted)
+        await self._layers.fetch(source, [(blob, diff_id) for blob, diff_id in layers if diff_id not in held])
         image_id = image_manifest.config.digest
-        size = sum(layer.size for layer in image_manifest.layers)
+        sizes = [held.get(diff_id, blob.size) for blob, diff_id in layers]
         on_host = on_host or self._index.entries().get(image_id, {}).get("on_host", False)
         parents = await self._layers.create_parents_layer(diff_ids, on_host)
-        fields = {"size": size, "config": settings, "diff_ids": diff_ids, "parents": parents}
+        fields = {"size": sum(sizes), "sizes": sizes, "config": settings, "diff_ids": diff_ids, "parents": parents}
         self._index.record(image_id, reference, top_digest if registered else "", fields)
         return image_id
 
