@@ -19,6 +19,7 @@
 # Optional variables: MK8S_IMAGE, MK8S_BASE (the base image), MK8S_API_PORT, MK8S_HTTP_PORT, MK8S_HTTPS_PORT,
 # MK8S_DASHBOARD_PORT, MK8S_TRUSTED_PROXIES, MK8S_DOCKER_SOCKET (for rootless Docker), MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses;
 # set it if Docker says "Pool overlaps") and MK8S_SERVICE_CIDR (the Services' range, a /12 to /24; DNS has its tenth address).
+# "Pool overlaps" also follows a renaming of this directory: then set COMPOSE_PROJECT_NAME to its old name in .env instead.
 # Pods get addresses in 10.244.0.0/16.
 
 x-component: &component

@@ -17,6 +17,7 @@ EXCEPTIONS = {
     "docker compose stop etcd-1 etcd-2": "it repairs what only an earlier release did",
     "docker compose run --rm --no-deps $member": "it repairs what only an earlier release did",
     "docker compose cp etcd-1:": "it repairs what only an earlier release did",
+    "docker compose run --rm admin": "the journey saves, restores and rotates with it",
     "docker compose create": "mk8s backup restore runs it, in test_providers.py",
     "docker compose -f docker-compose.yml -f source.yml up": "17 containers would compile the source, so only one does",
 }

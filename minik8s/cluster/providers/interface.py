@@ -119,6 +119,10 @@ class Handle(ABC):
     def start_command(self) -> str:
         return f"mk8s up --name {self.home.name}"
 
+    @property
+    def stop_command(self) -> str:
+        return f"mk8s down --name {self.home.name}"
+
     @abstractmethod
     def is_running(self) -> bool:
         """Return whether any process of the cluster is alive."""
@@ -150,6 +154,13 @@ class Lifecycle(Handle):
         self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
     ) -> None:
         """Wait for those pods. Each must have started since ``began``, unless its kubelet is in ``alive``."""
+
+    def outliving(self, command: str) -> str:
+        """Return how to run a command of ``mk8s`` for this cluster so that it outlives the cluster's stop."""
+        return f"{command} --name {self.home.name}"
+
+    def require_restartable(self, command: str) -> None:
+        """Raise ClusterError unless this process, which runs ``command``, can stop the cluster and start it again."""
 
     def start_containers(self) -> None:
         """Start the stopped containers as they are, and wait for them. Only for a provider whose data is elsewhere."""

@@ -53,6 +53,19 @@ def test_readme_kills_the_scheduler_of_the_default_stack(composed: Composed) -> 
     assert re.findall(r"(\S+) killed", output) == ["scheduler-0", "scheduler-1"]
 
 
+def test_a_renamed_clone_finds_its_cluster_by_the_old_name(composed: Composed) -> None:
+    renamed = Composed(composed.folder.rename(composed.folder.with_name("store")), composed.engine)
+    try:
+        assert "Pool overlaps" in renamed.shell("docker compose up --wait", check=False)
+        assert f"{PROJECT}_pki" in renamed.shell("docker volume ls --filter label=com.docker.compose.volume=pki")
+        renamed.shell("docker compose -p store down --volumes")
+        renamed.shell(f"echo COMPOSE_PROJECT_NAME={PROJECT} >renamed.env")
+        assert "node/node-1" in renamed.shell("docker compose --env-file renamed.env exec admin mk8s get nodes -o name")
+    finally:
+        (renamed.folder / "renamed.env").unlink(missing_ok=True)
+        renamed.folder.rename(composed.folder)
+
+
 def test_down_leaves_nothing(composed: Composed, workloads: None) -> None:
     """Pods run when it comes, on both nodes, and so does a load balancer."""
     assert len(run("docker", "ps", "--quiet", "--filter=label=minik8s.io/root-dir").split()) >= 4

@@ -9,8 +9,12 @@ from typing import Any
 import orjson
 
 from minik8s.cluster.providers.registry import clone_of
+from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import statefile
+
+#: A volume of Compose's service ``admin``, which outlives a container of ``docker compose run --rm``.
+_SHARED_IN_ADMIN = Path("/pods")
 
 
 class Journal:
@@ -71,7 +75,8 @@ def unfinished(home: Home) -> list[str]:
 def _place(home: Home) -> tuple[Path, str]:
     """Return the records' folder, and how their names begin. A clone's cluster has no directory of its own."""
     if clone := clone_of(home):
-        return home.path.parent, f".operation-{hashlib.sha256(os.fsencode(clone)).hexdigest()[:8]}-"
+        folder = _SHARED_IN_ADMIN if selection.CLONE_VARIABLE in os.environ else home.path.parent
+        return folder, f".operation-{hashlib.sha256(os.fsencode(clone)).hexdigest()[:8]}-"
     return home.run, "operation-"
 
 

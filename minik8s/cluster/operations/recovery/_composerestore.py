@@ -18,22 +18,28 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
 from minik8s.cluster.providers.compose import pki, provision, toolbox
 from minik8s.cluster.providers.compose.provider import ComposeProvider
+from minik8s.cluster.state import inventory, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
 from minik8s.componentbase.host import programs
 
-#: Set when the command was given in the admin container, which must outlive it.
+#: Set when the command was given in the container of the service admin, which must outlive it.
 _KEEP_ADMIN = "MK8S_KEEP_ADMIN"
+_SECOND_CLONE = "a second clone ('Two clusters' in docs/user/compose.md)"
 
 
-def phases(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> list[Phase]:
+def phases(
+    file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool, dry_run: bool = False
+) -> list[Phase]:
     """Return the phases that give the project containers and volumes of this ``shape``, and restore into them."""
     nodes = shape["nodes"]
     if not set(nodes) <= {f"node-{number + 1}" for number in range(MAX_NODES)}:
         raise ClusterError(f"{file} is damaged: no Compose cluster has the nodes {nodes}")
     service_cidr = shape.get("service-cidr", SERVICE_CIDR)
     options = UpOptions(home.name, etcd=shape["etcd"], apiservers=shape["apiservers"], service_cidr=service_cidr)
+    if selection.CLONE_VARIABLE in os.environ and not registry.clone_of(home):
+        raise ClusterError(f"this container can restore only its own cluster: leave out --name, or use {_SECOND_CLONE}")
     existing = home.path.exists() or registry.clone_of(home)
     if existing:
         provider = registry.provider_of_remains(home)
@@ -42,12 +48,28 @@ def phases(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *,
     if not isinstance(provider, ComposeProvider):
         raise ClusterError(f"cluster {home.name} does not run under Compose, as the saved one did: use another --name")
     project = provider.project
+    command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
 
     def create() -> None:
         try:
             provider.provision(options, progress)
         finally:
             ports.release()
+
+    def run_in_toolbox(spec: Spec, words: list[str]) -> bool:
+        _require_fit(nodes, service_cidr, spec, is_in_admin=project.is_inside)
+        # The cluster may still run an earlier release, whose restore may not know this file.
+        return toolbox.run(project, spec, words, source=file, image=provider.current_image(progress)) == 0
+
+    def check() -> None:
+        if project.is_inside:
+            toolbox.require_containers(project)
+        if not dry_run:
+            return
+        if not project.containers():
+            progress.note("the backup's contents are not tried, since the cluster has no containers yet")
+        elif not run_in_toolbox(provider.spec, [*command, "--dry-run"]):
+            raise ClusterError(f"cluster {home.name} would not be restored")
 
     def restore() -> None:
         spec = provider.spec
@@ -56,29 +78,32 @@ def phases(file: Path, shape: dict[str, Any], home: Home, progress: Progress, *,
                 provider.set_nodes(nodes)
             project.compose("create")
             spec = registry.provider_of(home).spec
-        if missing := sorted(set(nodes) - set(spec.node_names)):
-            raise ClusterError(
-                f"the backup has {' and '.join(missing)}: run mk8s node add first, or use another --name"
-            )
-        if service_cidr != spec.service_cidr:
-            raise ClusterError(
-                f"the backup has the Service range {service_cidr}, and cluster {home.name} has "
-                f"{spec.service_cidr}: use another --name, or a new clone with "
-                f"MK8S_SERVICE_CIDR={service_cidr} in its .env"
-            )
-        command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
-        keep = ["env", f"{_KEEP_ADMIN}=1"] if project.is_inside else []
-        if toolbox.run(project, spec, [*keep, *command], source=file):
+        keeps_admin = project.is_inside and not project.is_one_off
+        if not run_in_toolbox(spec, ["env", f"{_KEEP_ADMIN}=1", *command] if keeps_admin else command):
             raise ClusterError(f"cluster {home.name} was not restored")
-        if project.is_inside:
+        if keeps_admin:
             progress.note("this container still has the previous keys: first run docker compose stop")
 
-    in_toolbox = Phase("toolbox", "restore into the volumes of a Compose project", restore, changes_cluster=False)
+    description = "restore into the volumes of a Compose project"
+    in_toolbox = Phase("toolbox", description, restore, check=check, changes_cluster=False)
     if existing:
         return [in_toolbox]
     serviceranges.choose(provider.spec, home, options, progress)
     purge = partial(take_down, home, Progress(quiet=True), purge=True)
     return [Phase("project", "create the Compose project", create, undo=purge, changes_cluster=False), in_toolbox]
+
+
+def _require_fit(nodes: list[str], service_cidr: str, spec: Spec, *, is_in_admin: bool) -> None:
+    """Raise ClusterError unless the cluster of ``spec`` has the saved nodes and Service range."""
+    if missing := " and ".join(sorted(set(nodes) - set(spec.node_names))):
+        alternative = "and then docker compose up -d" if is_in_admin else "or use another --name"
+        raise ClusterError(f"the backup has {missing}: run mk8s node add first, {alternative}")
+    if service_cidr != spec.service_cidr:
+        other_cluster = "a new clone" if is_in_admin else "another --name, or a new clone"
+        raise ClusterError(
+            f"the backup has the Service range {service_cidr}, and cluster {spec.name} has "
+            f"{spec.service_cidr}: use {other_cluster} with MK8S_SERVICE_CIDR={service_cidr} in its .env"
+        )
 
 
 def take_record(home: Home, target: Path) -> bool:
@@ -94,14 +119,22 @@ def take_record(home: Home, target: Path) -> bool:
 # -- beside the data --
 
 
-def has_data() -> bool:
-    return (toolbox.PKI / "ca.key").exists()
+def has_data(home: Home) -> bool:
+    """Return whether the cluster has ever run. Keys do not show that: ``docker compose run`` has ``pki`` make them."""
+    spec = Spec.load(home)
+    has_store = any(inventory.has_store_data(home.etcd(member)) for member in spec.members)
+    return has_store or any(os.listdir(home.node(node)) for node in spec.node_names)
+
+
+def other_place() -> str:
+    """Say how to restore a backup beside the cluster."""
+    return f"restore it in {_SECOND_CLONE}" if toolbox.serves_admin() else "choose another --name"
 
 
 def move_in(staged: Home, home: Home, progress: Progress) -> None:
     """Stop the project, and give its volumes the keys, files and objects of ``staged``. Keep the previous ones."""
     provider = ComposeProvider(home, Spec.load(home))
-    had_data = has_data()
+    had_data = has_data(home)
     provider.stop([name for name in provider.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
     contents = datadirs.read(staged, staged.etcd("etcd-0"))
     changes = localize.changes(contents.values, provider.spec, home)

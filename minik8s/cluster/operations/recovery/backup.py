@@ -33,7 +33,7 @@ from minik8s.cluster.operations.nodes import rejoin
 from minik8s.cluster.operations.recovery import _archive, _livestore, datadirs, repair, restored
 from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.registry import provider_of, store_members
+from minik8s.cluster.providers.registry import provider_for, provider_of, store_members
 from minik8s.cluster.state import disk, failure, origin, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind, classify
@@ -164,7 +164,7 @@ def _save_store(home: Home, spec: Spec, target: Path) -> None:
         asyncio.run(_download_snapshot(home, member, target))
     elif provider_of(home).is_running():
         raise ClusterError(
-            f"the store does not answer; to save its files, stop it first: mk8s down --name {home.name}"
+            f"the store does not answer; to save its files, stop it first: {provider_of(home).stop_command}"
             + disk.hint(home)
         )
     else:
@@ -215,7 +215,7 @@ def _require_versions(home: Home, versions: set[tuple[str, int, int]]) -> None:
 def _volume_changed(home: Home, path: Path | str) -> ClusterError:
     return ClusterError(
         f"{path} changed while it was being saved, so the backup would be inconsistent; "
-        f"stop the cluster first: mk8s down --name {home.name}"
+        f"stop the cluster first: {provider_of(home).stop_command}"
     )
 
 
@@ -232,27 +232,31 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
     """Make the stopped cluster ``home`` from a backup.
 
     With ``replace``, an existing cluster is stopped and moved aside, but only once the backup has proved to be whole.
+    A ``dry_run`` proves that too, on scratch files.
     """
     command = ["mk8s", "backup", "restore", str(file.absolute()), "--replace", "--name", home.name]
     with failure.exclusively(home, progress.note):
         journal = Journal(home, "restore-backup", shlex.join(command))
-        runner.run(_restore_phases(file, journal, progress, replace=replace), journal, progress, dry_run=dry_run)
+        phases = _restore_phases(file, journal, progress, replace=replace, dry_run=dry_run)
+        runner.run(phases, journal, progress, dry_run=dry_run)
 
 
-def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace: bool) -> list[Phase]:
+def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace: bool, dry_run: bool) -> list[Phase]:
     home = journal.home
     staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
-    with _reading(file, verify=False) as (_, _, header):
+    with _reading(file, verify=dry_run) as (_, _, header):
         shape = header.get("compose")
+    other_place = "choose another --name"
     if shape:  # the saved cluster's data were in volumes, so there is no directory to rename
         from minik8s.cluster.operations.recovery import _composerestore
 
         if selection.TOOLBOX_VARIABLE not in os.environ:  # the phases below run in there, and recover there
             return [
-                *_composerestore.phases(file, shape, home, progress, replace=replace),
+                *_composerestore.phases(file, shape, home, progress, replace=replace, dry_run=dry_run),
                 restored.verify_later(partial(restored.record_from_volume, home, progress)),
             ]
-        has_data = _composerestore.has_data()
+        has_data = _composerestore.has_data(home)
+        other_place = _composerestore.other_place()
         swap = [Phase("move-in", "fill the volumes", partial(_composerestore.move_in, staged, home, progress))]
     elif not home.exists() and selection.CLONE_VARIABLE in os.environ:
         raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
@@ -260,20 +264,29 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
         has_data = os.path.lexists(home.path)
         swap = [*(_making_way(journal, progress) if has_data else ()), _moving_in(staged, home)]
     if has_data and not replace:
-        raise ClusterError(
-            f"cluster {home.name} exists: choose another --name, or add --replace to move that one aside"
-        )
+        raise ClusterError(f"cluster {home.name} exists: {other_place}, or add --replace to move that one aside")
 
     def in_staged(work: Callable[[], None]) -> Callable[[], None]:
         return lambda: down.with_pod_owners(staged, work, is_rootless=False if shape else None)
 
     unpack = in_staged(partial(_stage, file, staged, home, progress))
     derive = in_staged(partial(_derive, staged, home, progress))
+    record = in_staged(partial(_record, staged))
     discard = in_staged(partial(_discard, staged))
+
+    def rehearse() -> None:
+        try:
+            for step in (unpack, derive, record):
+                step()
+        finally:
+            with runner.uninterrupted():
+                discard()
+
+    check = rehearse if dry_run else None
     return [
-        Phase("unpack", "unpack and verify the backup", unpack, undo=discard, changes_cluster=False),
+        Phase("unpack", "unpack and verify the backup", unpack, check=check, undo=discard, changes_cluster=False),
         Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, changes_cluster=False),
-        restored.verify_later(in_staged(partial(_record, staged))),
+        restored.verify_later(record),
         *swap,
         Phase("clean-up", "remove the scratch files", discard, changes_cluster=False),
     ]
@@ -289,7 +302,8 @@ def _derive(staged: Home, home: Home, progress: Progress) -> None:
     rejoin.derive_from_keys(staged, spec)
     saved, replaced = (keyfiles.read_certificate(each.pki / "ca.crt") for each in (staged, home))
     if saved and replaced and saved.public_key() != replaced.public_key():
-        progress.note(f"the backup has other keys than the cluster; if they leaked: mk8s rotate-ca --name {home.name}")
+        command = provider_for(home, spec).outliving("mk8s rotate-ca")
+        progress.note(f"the backup has other keys than the cluster; if they leaked: {command}")
 
 
 def _stage(file: Path, staged: Home, home: Home, progress: Progress) -> None:

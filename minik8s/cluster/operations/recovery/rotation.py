@@ -5,7 +5,6 @@ cluster stops, and its other machines join again. No phase has an undo, since th
 """
 
 import asyncio
-import os
 import shutil
 import tempfile
 from base64 import b64decode
@@ -28,7 +27,7 @@ from minik8s.cluster.operations.recovery import datadirs, restored, storevalues
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
-from minik8s.cluster.state import failure, selection
+from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import wait
@@ -36,6 +35,7 @@ from minik8s.componentbase.host import trees
 from minik8s.kubeclient import ApiError, Client, TransportError
 
 _RETRY_INTERVAL = 1.0
+_COMMAND = "mk8s rotate-ca"
 _STOP = "stop the cluster and its pods"
 _START = "start the cluster, with new certificates"
 
@@ -43,7 +43,7 @@ _START = "start the cluster, with new certificates"
 def rotate(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
     """Give a cluster new keys and start it. Return the nodes whose machines must join again. Raises ClusterError."""
     with failure.exclusively(home, progress.note):
-        journal = Journal(home, "rotate-ca", f"mk8s rotate-ca --name {home.name}")
+        journal = Journal(home, "rotate-ca", provider_of(home).outliving(_COMMAND))
         others: list[str] = []
         try:
             runner.run(_phases(journal, progress, others), journal, progress, dry_run=dry_run)
@@ -62,8 +62,9 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
     if spec.is_worker:
         raise ClusterError("this machine is a worker: run this command on a control plane")
     if not provider.is_beside_data:
+        provider.require_restartable(_COMMAND)
         restart = [
-            Phase("stop", _STOP, partial(_stop_containers, home, progress), check=_require_outside_containers),
+            Phase("stop", _STOP, partial(_stop_containers, home, progress)),
             Phase("keys", "replace the keys, and what derives from them", partial(_replace_in_toolbox, home)),
             Phase("start", _START, provider.start_containers),
         ]
@@ -125,11 +126,6 @@ def _replace_keys(home: Home, progress: Progress) -> None:
 
 
 # -- under Compose --
-
-
-def _require_outside_containers() -> None:
-    if selection.CLONE_VARIABLE in os.environ:
-        raise ClusterError("this container would have to stop: run ./mk8s rotate-ca in the clone")
 
 
 def _stop_containers(home: Home, progress: Progress) -> None:

@@ -13,9 +13,6 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
-import orjson
-
-from minik8s.cluster.certs.kubeconfig import update
 from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.providers.compose import (
@@ -27,7 +24,7 @@ from minik8s.cluster.providers.compose import (
     _shutdown,
     _staleimage,
 )
-from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig
+from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig, write_own_kubeconfig
 from minik8s.cluster.providers.compose._network import RouteController
 from minik8s.componentbase import logs, process
 from minik8s.kubeclient import Client, Config, Informer
@@ -52,7 +49,7 @@ def run(options: argparse.Namespace) -> int:
     exported = options.beside / "kubeconfig"
     signal.signal(signal.SIGTERM, _exit_on_signal)
     signal.signal(signal.SIGINT, _exit_on_signal)
-    _write_own_kubeconfig(content, options.server)
+    write_own_kubeconfig(content, options.server)
     _reaper.lock(options.pods, wait=True)
     if (options.pods / _shutdown.INTERRUPTED).exists():
         _shutdown.resume(options.pods / _shutdown.INTERRUPTED)  # if this fails, the engine restarts us
@@ -88,15 +85,6 @@ def _exit_on_signal(*_: object) -> NoReturn:
     raise SystemExit(0)
 
 
-def _write_own_kubeconfig(content: bytes, server: str) -> None:
-    """Write the default kubeconfig for the commands that users run in this container."""
-    kubeconfig = orjson.loads(content)
-    kubeconfig["clusters"][0]["cluster"]["server"] = server
-    directory = Path.home() / ".kube"
-    directory.mkdir(mode=0o700, exist_ok=True)
-    update(directory / "config", kubeconfig)
-
-
 async def _follow_renewals(options: argparse.Namespace, written: bytes) -> None:
     """Rewrite the kubeconfigs whenever the service ``pki`` has renewed the certificate. Runs until cancelled."""
     while True:
@@ -104,7 +92,7 @@ async def _follow_renewals(options: argparse.Namespace, written: bytes) -> None:
         try:
             if (content := options.kubeconfig.read_bytes()) != written:
                 written = content
-                _write_own_kubeconfig(content, options.server)
+                write_own_kubeconfig(content, options.server)
                 write_kubeconfig(content, options.beside / "kubeconfig")
             if _hostcopies.is_outdated(options.beside, options.kubeconfig):
                 await asyncio.to_thread(_hostcopies.renew, options.beside, options.kubeconfig)

@@ -1,4 +1,4 @@
-"""Writes and removes the kubeconfig beside the Compose file, which the user may have changed."""
+"""Writes the kubeconfigs of ``admin`` and beside the Compose file, which the user may have changed."""
 
 import contextlib
 import errno
@@ -26,6 +26,15 @@ def write_kubeconfig(content: bytes, target: Path) -> None:
     if is_new:
         owner = target.parent.stat()
         os.chown(target, owner.st_uid, owner.st_gid, follow_symlinks=False)
+
+
+def write_own_kubeconfig(content: bytes, server: str) -> None:
+    """Write the default kubeconfig for the commands that users run in this container."""
+    kubeconfig = orjson.loads(content)
+    kubeconfig["clusters"][0]["cluster"]["server"] = server
+    directory = Path.home() / ".kube"
+    directory.mkdir(mode=0o700, exist_ok=True)
+    update(directory / "config", kubeconfig)
 
 
 def _read_kubeconfig(path: Path) -> dict[str, Any]:

@@ -59,7 +59,7 @@ class Project:
         self.directory = directory
         self._variables = variables
         self._api_version = "auto"
-        #: Whether this process runs in the project's ``admin`` container.
+        #: Whether this process runs in a container of the project's service ``admin``.
         self.is_inside = not variables and selection.CLONE_VARIABLE in os.environ
 
     @contextlib.contextmanager
@@ -88,6 +88,11 @@ class Project:
         if self._variables:
             return self._variables["COMPOSE_PROJECT_NAME"]
         return self._admin_labels().get(PROJECT, "")
+
+    @cached_property
+    def is_one_off(self) -> bool:
+        """Whether this process runs in a container of ``docker compose run admin``, which outlives the services."""
+        return self.is_inside and self._admin_labels().get(ONE_OFF) == "True"
 
     def _admin_labels(self) -> dict[str, str]:
         with self.engine() as api:
@@ -161,7 +166,9 @@ class Project:
             "MK8S_SUBNET_PREFIX": r"\bADDRESS=([\d.]+)\.\d+",
         }
         matches = {name: re.search(pattern, " ".join(words)) for name, pattern in patterns.items()}
-        newest = max(containers.values(), key=lambda container: container["Created"])
+        # `docker compose run` recreates pki from the files that it is given, which may not be the cluster's.
+        lasting = [container for service, container in containers.items() if service != "pki"]
+        newest = max(lasting, key=lambda container: container["Created"])
         return {
             "COMPOSE_PROJECT_NAME": self.name,
             "COMPOSE_FILE": newest["Config"]["Labels"][f"{PROJECT}.config_files"].replace(",", ":"),

@@ -26,7 +26,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _rollout
-from minik8s.cluster.providers.compose import _files, provision, toolbox
+from minik8s.cluster.providers.compose import _files, _kubeconfig, provision, toolbox
 from minik8s.cluster.providers.compose._containers import SERVICE, STAND_IN_SUFFIX
 from minik8s.cluster.providers.compose._project import OVERRIDE, Container, Project, environment_of, mount_at
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
@@ -84,6 +84,8 @@ class ComposeProvider(Provider):
     def kubeconfig(self) -> Path:
         if not self.is_clone:
             return self.home.own_kubeconfig
+        if self.project.is_one_off:  # no service keeps this container's copy up to date
+            _kubeconfig.write_own_kubeconfig((toolbox.PKI / "kubeconfig").read_bytes(), toolbox.API_SERVER)
         exported = Path(selection.clone_kubeconfig() or self.project.directory / "kubeconfig")
         if context := target.resolve(self.home.name, str(exported)).context:  # the user may edit this file
             raise ClusterError(
@@ -95,6 +97,10 @@ class ComposeProvider(Provider):
     @property
     def start_command(self) -> str:
         return "docker compose up -d" if self.is_clone else super().start_command
+
+    @property
+    def stop_command(self) -> str:
+        return "docker compose stop" if toolbox.serves_admin() else super().stop_command
 
     def is_running(self) -> bool:
         return any(state != DOWN for state in self.states().values())
@@ -166,8 +172,26 @@ class ComposeProvider(Provider):
         provision.choose_ports(options, self.home, self.spec)
         self.install(progress)
 
+    def require_restartable(self, command: str) -> None:
+        if not self.project.is_inside:
+            return
+        if not self.project.is_one_off:
+            raise ClusterError(f"this container would have to stop; run instead: {self.outliving(command)}")
+        if not self.project.containers().keys() >= {"pki", "admin"}:
+            raise ClusterError("the cluster lacks containers: run docker compose create first")
+
+    def outliving(self, command: str) -> str:
+        is_for_admin = self.project.is_inside or toolbox.serves_admin()
+        return f"docker compose run --rm admin {command}" if is_for_admin else super().outliving(command)
+
     def start_containers(self) -> None:
-        self.project.compose("up", "--detach", "--no-recreate", *self.project.containers())
+        if self.project.is_one_off:  # it has the engine's socket, but no Compose
+            self._issue_credentials()
+            with self.project.engine() as api:
+                for container in self._components().values():
+                    api.start(container["Id"])
+        else:
+            self.project.compose("up", "--detach", "--no-recreate", *self.project.containers())
         if not wait.until(lambda: not self.project.unready(), _START_TIMEOUT, _POLL_SECONDS):
             raise ClusterError(f"not ready after {_START_TIMEOUT:g} s: {', '.join(self.project.unready())}")
         if not self.is_clone:
@@ -215,9 +239,12 @@ class ComposeProvider(Provider):
         return undo
 
     def _issue_credentials(self) -> None:
-        self.project.compose("up", "--detach", "--no-deps", "pki")
+        if not self.project.is_one_off:
+            self.project.compose("up", "--detach", "--no-deps", "pki")
         with self.project.engine() as api:
             pki = self.project.containers()["pki"]["Id"]
+            if self.project.is_one_off:
+                api.start(pki)
             if api.wait(pki)["StatusCode"]:
                 raise ClusterError(f"no certificates were issued: {api.logs(pki, tail=5).decode(errors='replace')}")
 
@@ -226,7 +253,9 @@ class ComposeProvider(Provider):
         if not self.project.name:  # Compose would go by the directory's name, which another clone may have too
             raise ClusterError("this clone's cluster has no containers; docker compose down --volumes removes its data")
         if (self.project.directory / "docker-compose.yml").exists():
-            self.project.require_compose(f"run: docker compose {'down --volumes' if purge else 'stop'}")
+            needs_compose = purge or not self.project.is_one_off
+            if needs_compose:
+                self.project.require_compose(f"run: docker compose {'down --volumes' if purge else 'stop'}")
             self._reconnect_nodes()
             try:
                 self._recover_from_kill(progress)
@@ -234,8 +263,10 @@ class ComposeProvider(Provider):
                 progress.note(f"pods or load balancers may be left: {error}")
             if was_running:
                 progress.update("stopping the containers")
-            # All profiles: the volumes of the services that were left out go too.
-            self.project.compose("--profile=*", *(("down", "--volumes") if purge else ("stop",)))
+            if needs_compose:  # with all profiles, the volumes of the services that were left out go too
+                self.project.compose("--profile=*", *(("down", "--volumes") if purge else ("stop",)))
+            else:
+                self.stop(list(self.states()))
         if was_running:
             progress.done("stopped the containers")
         return was_running
@@ -505,6 +536,10 @@ class ComposeProvider(Provider):
         if output and code == 0 and self.project.is_inside:  # or only root could read it in the clone
             os.chown(output, output.parent.stat().st_uid, output.parent.stat().st_gid, follow_symlinks=False)
         return code
+
+    def current_image(self, progress: Progress) -> str:
+        """Return the image of this code, which is built if need be; empty for a clone, whose user builds it."""
+        return "" if self.is_clone else _files.ensure_image(self.project, progress)
 
     def members(self) -> dict[str, Member]:
         if not self.is_beside_data:

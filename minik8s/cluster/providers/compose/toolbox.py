@@ -29,6 +29,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
 PKI = Path("/pki")
+API_SERVER = "https://apiserver-lb:6443"
 #: The files that all other credentials are made from.
 AUTHORITIES = (
     *(f"{ca}.{kind}" for ca in ("ca", "etcd/ca", "front-proxy-ca") for kind in ("crt", "key")),
@@ -37,18 +38,28 @@ AUTHORITIES = (
 )
 #: Holds the file that is copied in or out.
 _TRANSFER = "/tmp"
+#: Set if the command was given in a container of ``admin``.
+_FOR_ADMIN = "MK8S_TOOLBOX_FOR_ADMIN"
 
 
 def run(
-    project: Project, spec: Spec, command: list[str], *, source: Path | None = None, output: Path | None = None
+    project: Project,
+    spec: Spec,
+    command: list[str],
+    *,
+    source: Path | None = None,
+    output: Path | None = None,
+    image: str = "",
 ) -> int:
     """Run a command, show its output, and return its exit code.
 
     The file ``source`` is copied in before, or ``output`` out afterwards. Its path there is the last argument.
+    The default ``image`` is the cluster's.
     """
     file = source or output
     inner = f"{_TRANSFER}/{file.name}" if file else ""
-    with project.engine() as api, _container(api, project, spec, [*command, inner] if file else command) as container:
+    command = [*command, inner] if file else command
+    with project.engine() as api, _container(api, project, spec, command, image) as container:
         if source:
             _copy_in(api, container, source)
         streams = api.attach(container, stream=True, demux=True)
@@ -68,11 +79,16 @@ def run(
     return code
 
 
+def require_containers(project: Project) -> None:
+    if "admin" not in project.containers():
+        directory = "the clone" if project.is_inside else project.directory
+        raise ClusterError(f"the cluster has no containers: run docker compose create in {directory}")
+
+
 @contextlib.contextmanager
-def _container(api: Any, project: Project, spec: Spec, command: list[str]) -> Iterator[str]:
+def _container(api: Any, project: Project, spec: Spec, command: list[str], image: str) -> Iterator[str]:
+    require_containers(project)
     containers = project.containers()
-    if "admin" not in containers:
-        raise ClusterError(f"the cluster has no containers: run docker compose create in {project.directory}")
     admin = containers["admin"]
     if "apiserver-lb" not in containers:
         raise ClusterError("the cluster runs an older version: run docker compose up --build --wait first")
@@ -88,10 +104,13 @@ def _container(api: Any, project: Project, spec: Spec, command: list[str]) -> It
         security_opt=["label:disable"],
     )
     description = orjson.dumps({"spec": replace(spec, endpoint="").as_dict(), "pods": pods["Source"]})
+    environment = {TOOLBOX_VARIABLE: description.decode(), "MK8S_HOME": f"{PKI}/clusters"}
+    if project.is_inside:
+        environment[_FOR_ADMIN] = "1"
     container = api.create_container(
-        admin["Config"]["Image"],  # its ID does not outlive a rebuild
+        image or admin["Config"]["Image"],  # its ID does not outlive a rebuild
         ["python", "-m", __name__, *command],
-        environment={TOOLBOX_VARIABLE: description.decode(), "MK8S_HOME": f"{PKI}/clusters"},
+        environment=environment,
         host_config=host_config,
     )["Id"]
     try:
@@ -127,6 +146,11 @@ def _copy_out(api: Any, container: str, file: Path) -> None:
 # -- in the container --
 
 
+def serves_admin() -> bool:
+    """Return whether our user may have nothing but Docker, so that advice must name commands of Compose."""
+    return _FOR_ADMIN in os.environ
+
+
 def _prepare(spec: Spec, pods: Path) -> None:
     from minik8s.cluster.certs.certificates import Pki
 
@@ -149,7 +173,7 @@ def _prepare(spec: Spec, pods: Path) -> None:
             with contextlib.suppress(ClusterError):  # a restore must be able to replace a damaged CA
                 pki.authority("ca", "kubernetes")
                 pki.ensure(Request("admin", "kubernetes-admin", ("system:masters",), client=True))
-                access = kubeconfig.Access(spec.name, "https://apiserver-lb:6443", "admin", "admin")
+                access = kubeconfig.Access(spec.name, API_SERVER, "admin", "admin")
                 kubeconfig.save(home.own_kubeconfig, kubeconfig.render(access, pki))
 
 

@@ -78,6 +78,17 @@ def test_an_existing_cluster_is_replaced_only_on_request_and_kept(saved: Path, t
     assert [path.read_text() for path in tmp_path.glob(".replaced/*/demo/mine")] == ["precious"]
 
 
+def test_a_dry_run_tries_the_file_and_leaves_nothing(saved: Path, tmp_path: Path) -> None:
+    home = Home("demo", tmp_path / "home")
+    backup.restore(saved, home, QUIET, dry_run=True)
+    with tarfile.open(saved) as old, tarfile.open(tmp_path / "keyless.tgz", "w:gz") as new:
+        for entry in (entry for entry in old if entry.name != "pki/ca.key"):
+            new.addfile(entry, old.extractfile(entry) if entry.isreg() else None)
+    with pytest.raises(ClusterError, match=r"ca\.key is missing"):
+        backup.restore(tmp_path / "keyless.tgz", home, QUIET, dry_run=True)
+    assert not [path for path in home.path.parent.iterdir() if path.is_dir()]
+
+
 def test_save_does_not_overwrite_a_file(saved: Path) -> None:
     with pytest.raises(ClusterError, match="exists: remove it"):
         backup.save(Home("demo", saved.parent), saved, QUIET)

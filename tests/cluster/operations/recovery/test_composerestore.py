@@ -9,9 +9,10 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations._phases import runner
 from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations.recovery import _composerestore, backup, datadirs
+from minik8s.cluster.operations.recovery import _composerestore, backup, datadirs, rotation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import toolbox
+from minik8s.cluster.providers.compose._containers import ONE_OFF
 from minik8s.cluster.providers.compose._project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state import selection
@@ -58,7 +59,8 @@ def test_a_backup_is_restored_under_its_own_name(tmp_path, volumes, is_purged):
     notes.write_text("saved")
     backup.save(home, tmp_path / "saved.tgz", QUIET)
     if is_purged:
-        volumes()
+        Pki(volumes().pki).authority("ca", "kubernetes")  # as `docker compose run` has the service pki do
+        toolbox.copy_authorities(home.pki, toolbox.PKI)
     else:
         notes.write_text("changed since")
 
@@ -88,3 +90,45 @@ def test_a_failed_restore_purges_the_project_only_if_it_created_it(tmp_path, mon
         runner.run(phases, Journal(home, "restore-backup", ""), Progress(quiet=True))
 
     assert [call.kwargs for call in fakes.take_down.mock_calls] == ([{"purge": True}] if is_new else [])
+
+
+@pytest.fixture
+def clone(tmp_path, monkeypatch):
+    """Act as in ``docker compose run admin``. Return the cluster, and the stand-in for the toolbox's ``run``."""
+    monkeypatch.setenv(selection.CLONE_VARIABLE, str(tmp_path))
+    monkeypatch.setattr(Project, "_admin_labels", lambda _: {ONE_OFF: "True"})
+    container = {"Config": {"Env": []}}
+    monkeypatch.setattr(Project, "containers", lambda _: dict.fromkeys(("admin", "etcd-0", "node-1"), container))
+    monkeypatch.setattr(toolbox, "run", run := Mock(return_value=0))
+    return Home(selection.COMPOSE, tmp_path), run
+
+
+def restore_in(home, nodes=("node-1",), *, dry_run):
+    shape = {"nodes": list(nodes), "etcd": 1, "apiservers": 1}
+    phases = _composerestore.phases(home.path / "saved.tgz", shape, home, QUIET, replace=False, dry_run=dry_run)
+    runner.run(phases, Journal(home, "restore-backup", ""), QUIET, dry_run=dry_run)
+
+
+def test_a_dry_run_fails_where_the_restore_would(clone, monkeypatch):
+    home, run = clone
+    restore_in(home, dry_run=True)
+    assert run.call_args.args[2][-1] == "--dry-run"
+    with pytest.raises(ClusterError, match="the backup has node-2: run mk8s node add first, and then docker compose"):
+        restore_in(home, ["node-1", "node-2"], dry_run=True)
+    run.return_value = 1
+    with pytest.raises(ClusterError, match="would not be restored"):
+        restore_in(home, dry_run=True)
+    monkeypatch.setattr(Project, "containers", lambda _: {})
+    with pytest.raises(ClusterError, match="run docker compose create in the clone"):
+        restore_in(home, dry_run=True)
+
+
+def test_admin_restores_under_no_other_name(clone, tmp_path):
+    with pytest.raises(ClusterError, match="leave out --name, or use a second clone"):
+        restore_in(Home("trial", tmp_path), dry_run=False)
+
+
+def test_the_service_admin_names_the_command_that_can_rotate_the_ca(clone, monkeypatch):
+    monkeypatch.setattr(Project, "_admin_labels", lambda _: {ONE_OFF: "False"})
+    with pytest.raises(ClusterError, match=r"run instead: docker compose run --rm admin mk8s rotate-ca$"):
+        rotation.rotate(clone[0], QUIET)
