@@ -35,7 +35,8 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 # Our children only exec. With fork support, gRPC restarts its threads in a forked child, and they abort the child when
 # its descriptors are closed.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-# No test writes into the user's image cache, or finds another test's layers there. Tests of the cache name their own.
+# No test writes into the user's shared layers, or finds another test's there. Tests of them have their own $HOME.
+os.environ.pop("XDG_DATA_HOME", None)
 os.environ["MK8S_IMAGE_CACHE"] = "off"
 # The machine's nameservers and proxy are not the suite's to ask.
 os.environ["MK8S_DOCTOR_NETWORK"] = "no"

@@ -151,8 +151,12 @@ class EvictionManager:
     ) -> None:
         """Free unused images if that can help; otherwise evict the first-ranked pod that is not critical."""
         log.warning("the node is low on %s (%s)", threshold.resource, threshold.signal)
-        if threshold.condition == "DiskPressure" and self._images is not None and await self._images.free_all():
-            return  # that may be enough; the next pass checks
+        if threshold.condition == "DiskPressure" and self._images is not None:
+            if await self._images.free_all():
+                return  # that may be enough; the next pass checks
+            due_thresholds, observations = self._observe()
+            if threshold not in due_thresholds:
+                return  # another node of this machine has freed the disk
 
         usage = await self._usage_by_pod(pods, threshold.resource)
         for pod in ranking.ranked(pods, threshold.resource, usage):

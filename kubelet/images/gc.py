@@ -5,6 +5,7 @@ Images added with ``mk8s image load`` are pinned and never removed. Upstream: ``
 
 import logging
 from collections.abc import Callable, Collection, Iterable
+from typing import Protocol, runtime_checkable
 
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeService
@@ -13,6 +14,15 @@ from minik8s.kubelet.thresholds import Observations
 log = logging.getLogger(__name__)
 
 SECONDS = 300.0
+
+
+@runtime_checkable
+class SharedLayers(Protocol):
+    """A runtime that also keeps layers which none of its images has."""
+
+    async def free_unneeded_layers(self, free: int | None) -> int:
+        """Remove such layers until the node's disk has ``free`` bytes, or else all. Return the bytes freed."""
+        ...
 
 
 def oldest(
@@ -67,11 +77,19 @@ class ImageGCManager:
         available = observations.available["nodefs.available"]
         if self._high >= 100 or not capacity or (capacity - available) * 100 < self._high * capacity:
             return 0
-        return await self._free(images, used, capacity * (100 - self._low) // 100 - available)
+        target = capacity * (100 - self._low) // 100
+        freed = await self._free_layers(target)
+        return freed + await self._free(images, used, target - available - freed)
 
     async def free_all(self) -> int:
-        """Remove all unused images and return the bytes freed."""
-        return await self._free(*await self._detect_images(), None)
+        """Remove all unneeded layers or, if there are none, all unused images. Return the bytes freed."""
+        return await self._free_layers(None) or await self._free(*await self._detect_images(), None)
+
+    async def _free_layers(self, free: int | None) -> int:
+        freed = await self._runtime.free_unneeded_layers(free) if isinstance(self._runtime, SharedLayers) else 0
+        if freed:
+            log.info("removed %d bytes of layers that no cluster needs, to free disk space", freed)
+        return freed
 
     async def _detect_images(self) -> tuple[list[Image], set[str]]:
         images = await self._images.list_images()

@@ -182,6 +182,7 @@ class NodeRegistration:
         old = node.get("status") or {}
         problems = await self.update_runtime_status()
         conditions = status.pressures(self._pressures())
+        conditions += status.lost_layers(self._image_loss, old.get("conditions") or [])
         conditions.append(status.ready([*problems, *self._problems()]))
         now = now_rfc3339()
         extended = status.extended(old)

@@ -20,6 +20,8 @@ _MAX_IMAGES = 50
 #: Upstream's scheduler and API server allow these features only on nodes that declare them. Sorted, as they require.
 DECLARED_FEATURES = ("InPlacePodVerticalScalingInitContainers", "RestartAllContainersOnContainerExits")
 
+_LAYERS_LOST = "ImageLayersLost"
+
 # condition type -> (reason, message) when there is pressure, and when there is none
 _PRESSURES = {
     "MemoryPressure": (
@@ -128,6 +130,15 @@ def pressures(pressed: Collection[str]) -> list[v1.Condition]:
         status = "True" if type_ in pressed else "False"
         conditions.append({"type": type_, "status": status, "reason": reason, "message": message})
     return conditions
+
+
+def lost_layers(loss: str, old: list[v1.Condition]) -> list[v1.Condition]:
+    """Build the condition about containers that run on lost layers. A node that never had any does not have it."""
+    if loss:
+        return [{"type": _LAYERS_LOST, "status": "True", "reason": "ImageCacheDeleted", "message": loss}]
+    message = "no container runs on a lost layer"
+    ended: v1.Condition = {"type": _LAYERS_LOST, "status": "False", "reason": "ImagesIntact", "message": message}
+    return [ended for condition in old if condition["type"] == _LAYERS_LOST]
 
 
 def ready(problems: list[str]) -> v1.Condition:

@@ -58,6 +58,7 @@ class Containers:
         """Take a container over from an earlier kubelet."""
         if record.state is ContainerState.EXITED:
             self._remove_cgroup(record)
+            self._images.unmounted(record.id)
             return
         try:
             connection = self._connect_shim(record)
@@ -65,6 +66,7 @@ class Containers:
             self._node.records.refresh(record)  # it may have exited since it was loaded
             if record.state is ContainerState.RUNNING:
                 self._record_lost_exit(record)
+            self._images.unmounted(record.id)
             return
         if record.state is ContainerState.CREATED:
             # The kubelet died while it was being started: the monitor answers once that is decided.
@@ -231,6 +233,7 @@ class Containers:
         if launched is not None and not launched.done():
             launched.set_result(record.message or "its shim ended")
         self._remove_cgroup(record)
+        self._images.unmounted(record.id)
         self._node.events.publish(record.sandbox_id, record.id, "CONTAINER_STOPPED_EVENT")
 
     def _warn_once(self, text: str) -> None:

@@ -70,8 +70,12 @@ class NativeImages:
             self._store.remove(image)
 
     def loss(self) -> str:
-        """Return a message with the remedy if containers have lost their files with the image cache, else ""."""
+        """Return a message with the remedy if running containers have lost layers, else ""."""
         return self._store.loss()
+
+    async def containers_with_loss(self, containers: Iterable[str]) -> list[str]:
+        """Return those of these running containers that have lost files of their images."""
+        return await self._store.containers_with_loss(containers)
 
     async def damage(self, image: str) -> str:
         """Return a message with the remedy if the image's files are damaged, else an empty string."""
@@ -109,6 +113,9 @@ class NativeImages:
         ids = [image.id for image in images if not image.is_host]
         if ids:
             self._store.use(container, ids)
+
+    def unmounted(self, container: str) -> None:
+        self._store.unmounted(container)
 
     def release(self, container: str) -> None:
         self._store.release(container)

@@ -102,7 +102,8 @@ def purge(root_dir: str, *, keep_data: bool = False) -> list[str]:
     problems += _remove_cgroups(root_dir)
     Path(root_dir, "cri.sock").unlink(missing_ok=True)
     for container in Path(state_dir, "containers").glob("*"):
-        Path(default_store(root_dir), "in-use", container.name).unlink(missing_ok=True)
+        for records in ("mounts", "in-use"):
+            Path(default_store(root_dir), records, container.name).unlink(missing_ok=True)
     if not keep_data:
         problems += attachment.purge(Path(state_dir, "network"))
         try:

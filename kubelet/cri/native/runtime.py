@@ -7,6 +7,7 @@ import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+from minik8s.componentbase.host import imagecache
 from minik8s.componentbase.linux import netns
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri import privileges
@@ -15,7 +16,7 @@ from minik8s.kubelet.cri.native import spec
 from minik8s.kubelet.cri.native.cgroups import describe_missing, detect, detect_delegated
 from minik8s.kubelet.cri.native.containers import Containers
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
-from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.kubelet.cri.native.imagestore.store import LOSS, ImageStore
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
@@ -111,9 +112,26 @@ class NativeRuntime:
     async def status(self) -> dict[str, tuple[bool, str]]:
         network = self._node.network.ready if self._node.network is not None else (True, "")
         conditions = {"RuntimeReady": (True, self._node.mode.note), "NetworkReady": network}
-        if loss := self._images.loss():
-            conditions["ImagesIntact"] = (False, loss)
+        if pods := await self._pods_with_loss():
+            conditions["ImagesIntact"] = (False, LOSS.format(f"the pods {', '.join(pods)}"))
         return conditions
+
+    async def _pods_with_loss(self) -> list[str]:
+        records = self._node.records
+        running = {id: each for id, each in records.containers.items() if each.state is criapi.ContainerState.RUNNING}
+        lost = await self._images.containers_with_loss(running)
+        sandboxes = filter(None, (records.sandboxes.get(running[id].sandbox_id) for id in lost))
+        return sorted({f"{each.config.metadata.namespace}/{each.config.metadata.name}" for each in sandboxes})
+
+    async def free_unneeded_layers(self, free: int | None) -> int:
+        """See :class:`kubelet.images.gc.SharedLayers`."""
+        from minik8s.kubelet.cri.native.imagestore import cache
+
+        try:
+            return await asyncio.to_thread(cache.free_disk, Path(self._node.state_dir), free)
+        except (OSError, imagecache.CacheError) as error:
+            logger.warning("cannot remove the layers that no cluster needs: %s", error)
+            return 0
 
     async def features(self) -> criapi.RuntimeFeatures:
         mode = self._node.mode.mode

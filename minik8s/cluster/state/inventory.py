@@ -62,7 +62,7 @@ PATHS = {
     "compose-volumes": {Kind.VOLUME: "*"},
     "nodefs": {Kind.VOLUME: "*"},
     "nodes": {Kind.FOLDER: "*"},
-    "nodes/.images": {Kind.FOLDER: "layers", Kind.LOCAL: "in-use blobs host", Kind.CONFIG: "*"},
+    "nodes/.images": {Kind.FOLDER: "layers", Kind.LOCAL: "in-use mounts leases blobs host", Kind.CONFIG: "*"},
     "nodes/.images/layers": {Kind.VOLUME: "*"},
     "nodes/*/local-volumes": {Kind.VOLUME: "pvc-*"},
     "nodes/*/host-paths": {Kind.VOLUME: "*"},
@@ -137,7 +137,7 @@ class Inventory:
         self.entries = dict(self._list("")) if self._root.is_dir() else {}
         self.links: dict[str, Path] = {}
         for name, kind in self.entries.items():
-            if name.startswith("nodes/.images/layers/"):  # a link into the image cache, which may be deleted
+            if name.startswith("nodes/.images/layers/"):  # a link to a shared layer, which may be lost
                 continue
             if kind is not Kind.FOREIGN and (self._root / name).is_symlink():
                 target = Path(os.path.realpath(self._root / name))

@@ -1,4 +1,7 @@
-"""Locates and creates the user's cache of pulled image layers. :mod:`kubelet.cri.native.imagestore.cache` fills it."""
+"""Locates the layers that a user's clusters share, which are data, and the cache of their downloads.
+
+:mod:`kubelet.cri.native.imagestore.cache` fills both.
+"""
 
 import os
 import stat
@@ -6,11 +9,11 @@ from pathlib import Path
 
 VARIABLE = "MK8S_IMAGE_CACHE"
 SIZE_VARIABLE = "MK8S_IMAGE_CACHE_SIZE"
-#: Set on a node with its own file system, which cannot see what other clusters need, and so removes nothing.
+#: Set to :func:`layer_directory` on a node with its own file system, which cannot see the other clusters.
 ON_NODE_VARIABLE = "MK8S_IMAGE_CACHE_ON_NODE"
 OFF = "off"
-#: The file by which such a node asks the machine to trim the cache.
-OVER_LIMIT = "over-limit"
+#: The file of a shared layer that is older than all its others. While it exists, nobody has cleaned up by age.
+CANARY = "canary"
 
 
 class CacheError(Exception):
@@ -18,20 +21,46 @@ class CacheError(Exception):
 
 
 def location() -> Path | None:
-    """Return the cache's directory, which need not exist, or None if the cache is turned off."""
+    """Return the cache's directory, which need not exist, or None if sharing is turned off."""
+    return _directory("XDG_CACHE_HOME", "~/.cache")
+
+
+def layer_directory() -> Path | None:
+    """Return the directory of the shared layers, which need not exist, or None if sharing is turned off.
+
+    A directory that the user has chosen holds both the layers and the downloads.
+    """
+    on_node = os.environ.get(ON_NODE_VARIABLE, "")
+    return Path(on_node) if os.path.isabs(on_node) else _directory("XDG_DATA_HOME", "~/.local/share")
+
+
+def _directory(base_variable: str, default_base: str) -> Path | None:
     in_compose = os.environ.get("MK8S_CONTAINERIZED")  # a container's home does not last
     chosen = os.environ.get(VARIABLE) or (OFF if in_compose else "")
     if chosen == OFF:
         return None
-    default = os.path.join(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "mk8s", "images")
+    base = os.path.expanduser(os.environ.get(base_variable, ""))
+    default = os.path.join(base if os.path.isabs(base) else default_base, "mk8s", "images")  # as XDG specifies
     path = os.path.expanduser(chosen or default)
     if not os.path.isabs(path):
         raise CacheError(f"the image cache {path} is not an absolute path: set {VARIABLE} to one, or to {OFF}")
     return Path(os.path.realpath(path))
 
 
+def needs_migration() -> bool:
+    """Return whether layers are as release 0.5.0 left them: in the cache's directory, or without a canary."""
+    try:
+        cache = location()
+        entries = list((cache / "layers").iterdir()) if cache else []
+        if cache != layer_directory():
+            return bool(entries)
+        return any((entry / "layer").exists() and not (entry / CANARY).exists() for entry in entries)
+    except (OSError, CacheError):  # a pull gives the reason
+        return False
+
+
 def create(directory: Path) -> None:
-    """Create the cache if it is missing. Raises OSError or CacheError if it cannot hold layers."""
+    """Create the shared layers' directory if it is missing. Raises OSError or CacheError if it cannot hold any."""
     existing = next(path for path in (directory / "layers", directory, *directory.parents) if path.exists())
     is_public = existing.stat().st_mode & stat.S_ISVTX and not existing.is_relative_to(directory)
     if existing.stat().st_uid != os.geteuid() and not is_public:  # as with sudo -E
@@ -42,13 +71,13 @@ def create(directory: Path) -> None:
         (directory / name).mkdir(mode=0o700, exist_ok=True)
     probe = directory / "locks" / f".{os.urandom(8).hex()}"
     os.mknod(probe, stat.S_IFCHR, 0)  # NFS and overlayfs take no whiteouts
-    probe.unlink()
+    probe.unlink(missing_ok=True)
 
 
 def usable() -> Path | None:
-    """Create the cache and return its directory, or None if it is off or cannot be used. A pull gives the reason."""
+    """Create and return :func:`layer_directory`, or None if it is off or cannot be used. A pull gives the reason."""
     try:
-        if directory := location():
+        if directory := layer_directory():
             create(directory)
     except (OSError, CacheError):
         return None

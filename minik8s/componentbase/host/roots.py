@@ -9,6 +9,8 @@ import os
 
 #: The directory in ``$MK8S_HOME`` that has the homes of temporary clusters.
 TEMPORARY = ".temporary"
+#: The directory in ``$MK8S_HOME`` with the clusters that were set aside, each under the time of that.
+SET_ASIDE = ".replaced"
 _DEFAULT = "~/.mk8s"
 _RECORD = ".homes"
 

@@ -48,6 +48,8 @@ _PIDFD_OPEN = 434
 _PIDFD_GETFD = 438
 #: For C libraries without a wrapper (glibc before 2.27), by ``uname -m``.
 _MEMFD_CREATE = {"x86_64": 319, "aarch64": 279, "riscv64": 279, "ppc64le": 360, "s390x": 350}
+_RENAMEAT2 = {"x86_64": 316, "aarch64": 276, "riscv64": 276, "ppc64le": 357, "s390x": 347}
+_RENAME_EXCHANGE = 2
 
 
 def pidfd_open(pid: int) -> int:
@@ -87,6 +89,12 @@ def memfd_create(name: str, flags: int = MFD_CLOEXEC) -> int:
 def syncfs(descriptor: int) -> None:
     """Flush the file system that holds the open file ``descriptor``."""
     _call("syncfs", descriptor)
+
+
+def exchange(first: str, second: str) -> None:
+    """Atomically swap two names on one mount."""
+    number = _RENAMEAT2.get(os.uname().machine, -1)  # -1 gives ENOSYS
+    _call("syscall", number, _AT_FDCWD, os.fsencode(first), _AT_FDCWD, os.fsencode(second), _RENAME_EXCHANGE)
 
 
 def setns(descriptor: int, kind: int = 0) -> None:

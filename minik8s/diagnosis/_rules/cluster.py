@@ -57,6 +57,7 @@ _PRESSURES = {
     "DiskPressure": "Free disk space on the node, for example with mk8s image rm. Until then the kubelet evicts pods.",
     "PIDPressure": "Stop the pods that run too many processes.",
     "NetworkUnavailable": "Check the node's network plugin and routes.",
+    "ImageLayersLost": "Delete those pods. Then keep whatever cleans up away from the directory in: mk8s image cache",
 }
 #: The reason in a condition of the Gateway API -> advice.
 _GATEWAY_ADVICE = {
@@ -231,7 +232,7 @@ def node_not_ready(it: Node) -> Seen:
 @says("{condition[message]}")
 @advises("{remedy}")
 def node_pressure(it: Node) -> Seen:
-    """A node is short of memory, disk or processes, or has no network."""
+    """A node is short of memory, disk or processes, has no network, or has lost layers under its containers."""
     for kind, remedy in _PRESSURES.items():
         if meta.condition_is_true(it.obj, kind):
             yield seen(condition=meta.get_condition(it.obj, kind), remedy=remedy)

@@ -1,18 +1,19 @@
-"""A user's clusters share pulled layers through a cache."""
+"""A user's clusters share pulled layers."""
 
 import asyncio
 import base64
 import os
 import shutil
 import subprocess
+from unittest import mock
 
 import pytest
 
 from minik8s.cluster.operations.recovery import _archive
 from minik8s.componentbase.host import imagecache
-from minik8s.kubelet.cri.native.imagestore import _layers
+from minik8s.kubelet.cri.native.imagestore import _layers, _seals
 from minik8s.kubelet.cri.native.imagestore.archive import opened
-from minik8s.kubelet.cri.native.imagestore.cache import LayerCache
+from minik8s.kubelet.cri.native.imagestore.cache import LayerCache, free_disk
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
@@ -21,6 +22,7 @@ pytestmark = pytest.mark.root
 
 LAYER = tar_of(("file", b"content"))
 IMAGE = build([LAYER])
+BY_AGE = ["-type", "f", "-mtime", "+30"]
 
 
 class Registry(FakeRegistry):
@@ -54,6 +56,10 @@ def cache(tmp_path, monkeypatch):
 @pytest.fixture
 def cluster(tmp_path):
     return lambda name, **options: ImageStore(str(tmp_path / name / ".images"), **options)
+
+
+def clean(cache, *tests):
+    subprocess.run(["find", cache.directory, *tests, "-delete"], check=True)
 
 
 def file_in(store, name):
@@ -96,7 +102,7 @@ async def test_another_registry_proves_its_layer_once(registry, cluster, cache):
     assert (registry.downloads, len(cache.entries())) == (2, 1)
 
 
-async def test_a_loaded_image_does_not_depend_on_the_cache(registry, cluster, cache, tmp_path):
+async def test_a_loaded_image_holds_the_shared_layers_that_it_sits_on(registry, cluster, cache, tmp_path):
     store = cluster("a")
     await store.pull(registry.name())
     manifest = b'[{"Config": "c", "RepoTags": ["own:1"], "Layers": ["l"]}]'
@@ -104,7 +110,7 @@ async def test_a_loaded_image_does_not_depend_on_the_cache(registry, cluster, ca
     (tmp_path / "image.tar").write_bytes(archive)
     with opened(str(tmp_path / "image.tar"), tmp_path, 0) as source:
         await store.load(source, source.images[0].digest, ["own:1"])
-    shutil.rmtree(cache.directory)
+    cache.prune()
     assert await store.prepare("own:1")
     assert file_in(store, "own:1").read_bytes() == b"content"
 
@@ -118,18 +124,39 @@ async def test_layers_that_a_cluster_already_has_stay_there(registry, cluster, m
     assert not file_in(cluster("a"), registry.name()).parent.is_symlink()
 
 
-async def test_a_deleted_cache_is_reported_and_filled_again(registry, cluster, cache):
+@pytest.mark.parametrize("cleaner", [["-name", "layer"], BY_AGE], ids=["rm", "by age"])
+async def test_a_lost_layer_is_pulled_again_and_reported_while_a_container_runs_on_it(
+    registry, cluster, cache, cleaner
+):
     store = cluster("a")
-    registry.add("app", "unused", build([tar_of(("other", b""))]))
-    await store.pull(registry.name("unused"))
-    store.use("container", [await store.pull(registry.name())])
-    for path in cache.directory.glob("layers/*/layer"):  # as much as a plain user is sure to delete
-        path.unlink()
-    assert f"the image cache {cache.directory} was deleted" in store.loss()
+    store.use("old", [await store.pull(registry.name())])
+    assert await store.containers_with_loss(["old"]) == []
+    clean(cache, *cleaner)
+    assert await store.containers_with_loss(["old"]) == ["old"]
     assert not await store.prepare(registry.name())
+    store.use("new", [await store.pull(registry.name())])
+    await store.free_replaced()
+    assert file_in(store, registry.name()).read_bytes() == b"content"
+    assert await store.containers_with_loss(["old", "new"]) == ["old"]
+    assert "delete those pods" in store.loss()
+    store.unmounted("old")
+    await store.free_replaced()
+    assert (store.loss(), len(cache.entries())) == ("", 1)
+
+
+async def test_a_second_cluster_reads_none_of_a_layers_directories(registry, cluster, monkeypatch):
+    await cluster("a").pull(registry.name())
+    monkeypatch.setattr(_seals, "walk", lambda layer: pytest.fail(f"{layer} was compared"))
+    await cluster("b").pull(registry.name())
+    assert await cluster("b").prepare(registry.name())
+
+
+async def test_a_layer_that_fails_a_containers_start_is_pulled_again(registry, cluster):
+    store = cluster("a")
     await store.pull(registry.name())
-    assert (file_in(store, registry.name()).read_bytes(), len(cache.entries())) == (b"content", 1)
-    assert store.loss() == ""
+    file_in(store, registry.name()).unlink()
+    assert "damaged" in await store.damage(registry.name())
+    assert not await store.prepare(registry.name())
 
 
 @pytest.mark.parametrize("change", ["cleaned", "copied", "mapping"])
@@ -137,7 +164,7 @@ async def test_an_entry_that_is_not_as_it_was_made_is_not_used(registry, cluster
     await cluster("a").pull(registry.name())
     [entry] = cache.entries()
     if change == "cleaned":
-        (entry.files / "file").unlink()
+        clean(cache, *BY_AGE)
     elif change == "copied":
         shutil.copytree(entry.files.rename(entry.directory / "original"), entry.files)
     else:
@@ -146,6 +173,28 @@ async def test_an_entry_that_is_not_as_it_was_made_is_not_used(registry, cluster
     await cluster("b").pull(registry.name())
     assert (registry.downloads, file_in(cluster("b"), registry.name()).read_bytes()) == (2, b"content")
     assert entry.files.exists(), "the first cluster may have it mounted"
+
+
+async def test_a_holder_that_cannot_be_read_fails_nothing_and_keeps_its_layers(registry, cluster, cache, tmp_path):
+    await cluster("a").pull(registry.name())
+    shutil.rmtree(tmp_path / "a")
+    (tmp_path / "a").symlink_to("a")  # root can read all else
+    (cache.directory / "stores/junk").touch()
+    registry.add("app", "other", build([tar_of(("other", b""))]))
+    await cluster("b").pull(registry.name("other"))
+    assert cache.prune() == 0
+    (tmp_path / "a").unlink()
+    assert cache.prune() > 0
+
+
+async def test_a_short_disk_loses_the_unneeded_layers_only(registry, cluster, cache, tmp_path):
+    registry.add("app", "other", build([tar_of(("other", b""))]))
+    await cluster("a").pull(registry.name())
+    await cluster("gone").pull(registry.name("other"))
+    shutil.rmtree(tmp_path / "gone")
+    assert free_disk(tmp_path, 1) == 0
+    assert free_disk(tmp_path, None) > 0
+    assert (len(cache.entries()), await cluster("a").prepare(registry.name())) == (1, True)
 
 
 async def test_the_least_recently_used_layers_that_no_cluster_needs_go_first(registry, cluster, cache, monkeypatch):
@@ -171,12 +220,15 @@ async def test_removing_an_image_from_its_last_cluster_frees_the_disk(registry, 
         assert len(cache.entries()) == remaining
 
 
-async def test_a_node_that_cannot_see_other_clusters_removes_nothing(registry, cluster, cache, monkeypatch):
+async def test_a_node_that_cannot_see_other_clusters_goes_by_the_machines_records(registry, cluster, cache, tmp_path):
     await cluster("a").pull(registry.name())
-    shutil.rmtree(cluster("a").layers)
-    monkeypatch.setenv(imagecache.ON_NODE_VARIABLE, "1")
-    assert cache.trim(0) == 0
-    assert (cache.directory / imagecache.OVER_LIMIT).exists()
+    shutil.rmtree(tmp_path / "a")
+    on_node = mock.patch.dict(os.environ, {imagecache.ON_NODE_VARIABLE: str(cache.directory)})
+    with on_node:
+        assert cache.trim(0) == 0
+    cache.needed()
+    with on_node:
+        assert cache.trim(0) > 0
 
 
 @pytest.fixture

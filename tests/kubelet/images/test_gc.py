@@ -35,3 +35,19 @@ async def test_image_gc_frees_disk_down_to_the_low_threshold() -> None:
     assert len(images.present) == 2
     assert await ImageGCManager(runtime, images, room, high=100, low=80, youngest=0).free_all() == 10 * MI
     assert [i.repo_tags[0] for i in images.present.values()] == ["loaded"]
+
+
+async def test_layers_that_no_cluster_needs_go_before_any_image() -> None:
+    class Runtime(FakeRuntime):
+        unneeded = 40 * MI
+
+        async def free_unneeded_layers(self, free: int | None) -> int:
+            freed, self.unneeded = self.unneeded, 0
+            return freed
+
+    images = FakeImages()
+    images.present = {"sha256:a": image("a")}
+    full = Room({"nodefs.available": 0}, {"nodefs.available": 100 * MI})
+    for free in (ImageGCManager.collect, ImageGCManager.free_all):
+        assert await free(ImageGCManager(Runtime(), images, lambda: full, high=90, low=70, youngest=0)) == 40 * MI
+    assert len(images.present) == 1

@@ -78,3 +78,12 @@ def test_node_has_supplemental_groups_policy_if_its_runtime_reports_it():
     for is_supported in (True, False):
         reported = RuntimeFeatures(supplemental_groups_policy=is_supported)
         assert status.features(("containerd", "2.1"), reported) == {"supplementalGroupsPolicy": is_supported}
+
+
+def test_only_a_node_that_has_lost_layers_has_a_condition_about_them():
+    assert status.lost_layers("", status.pressures([])) == []
+    lost = status.lost_layers("under pod a", [])
+    assert [(each["type"], each["status"], each["message"]) for each in lost] == [
+        ("ImageLayersLost", "True", "under pod a")
+    ]
+    assert [each["status"] for each in status.lost_layers("", lost)] == ["False"]

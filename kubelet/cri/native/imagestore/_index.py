@@ -11,7 +11,8 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.host import statefile
-from minik8s.kubelet.cri.native.imagestore._layers import layer_name, open_lock
+from minik8s.kubelet.cri.native.imagestore._layers import layer_name
+from minik8s.kubelet.cri.native.imagestore._locks import open_lock
 from minik8s.kubelet.cri.native.imagestore.manifest import (
     InvalidImage,
     hexadecimal,
@@ -92,8 +93,8 @@ class ImageIndex:
         except InvalidImage as error:
             logger.error("image %s is left out of the index: %s", image_id, error)
             return False
-        if missing and missing[0].is_symlink():
-            logger.warning("image %s is gone from the image cache, and will be pulled again", _name(image_id, entry))
+        if missing and missing[0].is_symlink() and not entry.get("pinned"):
+            logger.warning("image %s has lost a shared layer, and will be pulled again", _name(image_id, entry))
         elif missing and entry["repo_tags"]:
             logger.error("%s of image %s is missing: %s", missing[0], entry["repo_tags"][0], REMEDY.format("it"))
         return not missing

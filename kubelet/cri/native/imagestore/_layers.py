@@ -2,7 +2,6 @@
 
 import asyncio
 import errno
-import fcntl
 import hashlib
 import logging
 import os
@@ -10,14 +9,14 @@ import secrets
 import shutil
 import sys
 from base64 import urlsafe_b64encode
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from collections.abc import Callable, Collection, Sequence
+from contextlib import AbstractAsyncContextManager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.pullcauses import PullCause
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import diskspace, imagecache, programs, statefile, trees
+from minik8s.componentbase.host import diskspace, imagecache, layerholds, programs, statefile, trees
+from minik8s.kubelet.cri.native.imagestore import _locks, _mounts
 from minik8s.kubelet.cri.native.imagestore._owners import Mappings, Owners, current_mapping
 from minik8s.kubelet.cri.native.imagestore._seals import Seals
 from minik8s.kubelet.cri.native.imagestore.manifest import (
@@ -38,7 +37,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 _UNPACK = str(Path(__file__).parent / "unpack.py")
-_LOCK_SECONDS = 0.05
 _RESERVE_DIVISOR = 10  # an image may take all of the free disk but a tenth
 _PARALLEL_LAYERS = 4
 _EXPANSION = 4  # a generous ratio of a layer's size on the disk to its download
@@ -54,29 +52,10 @@ def layer_name(diff_id: str) -> str:
     return urlsafe_b64encode(bytes.fromhex(hexadecimal(diff_id))[:18]).decode()
 
 
-def open_lock(path: Path) -> int:
-    """Open a file for ``flock``, creating it if needed. Closing the descriptor releases the lock."""
-    return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-
-
-@asynccontextmanager
-async def _locked(path: Path) -> AsyncIterator[None]:
-    """Hold a cross-process lock, polling until it is free."""
-    lock = open_lock(path)
-    try:
-        async for _ in wait.AsyncAttempts(None, _LOCK_SECONDS):
-            with suppress(BlockingIOError):
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-        yield
-    finally:
-        os.close(lock)
-
-
 class LayerStore:
     """The layers of the store in ``root``. With ``repairs``, a fetch verifies and, if needed, replaces a layer.
 
-    With ``uses_cache``, a pulled layer is a symlink into the user's cache (:mod:`.cache`).
+    With ``uses_cache``, a pulled layer is a symlink to one of the user's shared layers (:mod:`.cache`).
     """
 
     def __init__(self, root: Path, *, repairs: bool, uses_cache: bool) -> None:
@@ -88,6 +67,27 @@ class LayerStore:
         self._right_owners = set[str]()  # names of layers; a process keeps its mapping
         self.directory = root / "layers"
 
+    def hold(self) -> None:
+        """Hold the shared layers again, since the store may have been moved or copied, and follow those that moved."""
+        with suppress(OSError, imagecache.CacheError):
+            for link, entry in layerholds.links(self.directory).items():
+                shared = None if os.path.exists(entry) else imagecache.layer_directory()
+                if shared and (shared / "layers" / entry.name).is_dir():
+                    layerholds.relink(link, shared / "layers" / entry.name)
+        layerholds.hold(self.directory)
+
+    async def is_whole(self, name: str) -> bool:
+        """Return whether the store has a layer, and nobody has cleaned files out of it. This is usually two stats."""
+        layer = self.directory / name
+        with suppress(OSError):  # it is no link
+            entry = layer.readlink().parent
+            if layer.is_dir() and not os.path.exists(entry / imagecache.CANARY):
+                await asyncio.to_thread(_check_shared, entry)
+        return layer.is_dir()
+
+    async def is_usable(self, name: str) -> bool:
+        return await self.is_whole(name) and await self.owners(name) is not Owners.UNMAPPED
+
     def reserve(self) -> int:
         """Return the number of bytes that a pull or load starting now must leave free."""
         return _reserve(self._root)
@@ -96,7 +96,7 @@ class LayerStore:
         (self._root / "blobs").mkdir(parents=True, exist_ok=True)
         # Closed to other users, who must not be able to run an image's set-uid programs.
         self.directory.mkdir(mode=0o700, exist_ok=True)
-        return _locked(self._root / "blobs" / f"{name}.lock")
+        return _locks.held_async(self._root / "blobs" / f"{name}.lock")
 
     async def fetch_config(self, source: "Registry | Archive", blob: Blob) -> bytes:
         """Download an image's configuration blob and return its bytes."""
@@ -113,6 +113,10 @@ class LayerStore:
     async def fetch(self, source: "Registry | Archive", layers: Sequence[tuple[Blob, str]]) -> None:
         """Download and unpack, side by side, those of an image's ``(blob, diff id)`` that are not there yet."""
         cache, limit = self._open_cache() if isinstance(source, Registry) else (None, 0)
+        if cache and imagecache.needs_migration():
+            from minik8s.kubelet.cri.native.imagestore import _migration
+
+            await asyncio.to_thread(_migration.migrate)
         reserve = self.reserve()
         cache_reserve = _reserve(cache.directory) if cache else 0
         slots = asyncio.Semaphore(_PARALLEL_LAYERS)
@@ -121,15 +125,13 @@ class LayerStore:
         async def fetch_one(blob: Blob, diff_id: str) -> None:
             target = self.directory / layer_name(diff_id)
             async with slots, self._layer_lock(target.name):
-                has_owners = target.exists() and await self._adapt(target.name) is Owners.RIGHT
+                has_owners = await self.is_whole(target.name) and await self._adapt(target.name) is Owners.RIGHT
                 is_own = target.exists() and not target.is_symlink()
-                # A loaded image cannot be pulled again, so its layers are never the cache's.
-                may_keep = has_owners and (is_own or isinstance(source, Registry))
-                if not may_keep or await self.needs_repair(target):
+                if not has_owners or await self.needs_repair(target):
                     if cache and not is_own and isinstance(source, Registry):
                         await self._fetch_cached(cache, source, blob, diff_id, cache_reserve)
                     else:
-                        await self._fetch_own(source, blob, diff_id, reserve, may_keep=may_keep)
+                        await self._fetch_own(source, blob, diff_id, reserve, may_keep=has_owners)
             tracker.advance(blob.digest)  # also if another node has downloaded it
 
         for blob, diff_id in layers:
@@ -145,13 +147,13 @@ class LayerStore:
             await asyncio.to_thread(cache.trim, limit)
 
     def _open_cache(self) -> "tuple[LayerCache | None, int]":
-        """Return the user's cache, if it is on and can hold layers, and its size limit."""
+        """Return the user's shared layers, if sharing is on and their directory can hold any, and their size limit."""
         if not self._uses_cache:
             return None, 0
         from minik8s.kubelet.cri.native.imagestore import cache
 
         try:
-            directory = imagecache.location()
+            directory = imagecache.layer_directory()
             if directory is None:
                 return None, 0
             limit = cache.size_limit()
@@ -194,7 +196,7 @@ class LayerStore:
         """
         name = layer_name(diff_id)
         mapping = current_mapping()
-        async with _locked(cache.lock_path(name)):
+        async with _locks.held_async(cache.lock_path(name)):
             entry = await asyncio.to_thread(cache.find, name, mapping, reads_files=self._repairs)
             source = registry.source_of(blob)
             if entry is None or source not in entry.sources or not await registry.grants(blob):
@@ -221,8 +223,9 @@ class LayerStore:
         statefile.sync_all(records)
         target = self.directory / name
         _make_way(target)
-        target.symlink_to(entry.link_target)
         cache.register(self.directory)
+        target.symlink_to(entry.link_target)
+        layerholds.hold(self.directory)
         statefile.sync(self.directory)
 
     async def owners(self, name: str) -> Owners:
@@ -249,14 +252,7 @@ class LayerStore:
         """Return whether a cached layer has our mapping. It is never adapted, since other clusters share it."""
         from minik8s.kubelet.cri.native.imagestore import cache
 
-        with suppress(OSError):  # the store may have been moved or copied since it made the link
-            cache.LayerCache.of_link(layer).register(self.directory)
         return Owners.RIGHT if cache.mapping_of(layer) == current_mapping() else Owners.UNMAPPED
-
-    def deleted_cache(self) -> Path | None:
-        """Return the directory of a cache that has lost a layer of this store."""
-        lost = (layer for layer in self.directory.glob("*") if layer.is_symlink() and not layer.exists())
-        return next((layer.readlink().parents[2] for layer in lost), None)
 
     async def needs_repair(self, layer: Path) -> bool:
         return self._repairs and not await asyncio.to_thread(self._seals.is_intact, layer)
@@ -264,6 +260,14 @@ class LayerStore:
     async def is_broken(self, name: str) -> bool:
         """Return whether files of the layer ``name`` are missing or truncated."""
         return await asyncio.to_thread(self._seals.is_broken, self.directory / name)
+
+    async def give_up(self, name: str) -> None:
+        """Have a broken layer pulled again, if it is a shared one."""
+        layer = self.directory / name
+        if layer.is_symlink() and await self.owners(name) is Owners.RIGHT:
+            from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer
+
+            CachedLayer(layer.readlink().parent).mark_lost()
 
     def _publish(self, unpacked: Path, target: Path, implicit: bytes, *, may_keep: bool) -> None:
         """Seal a freshly unpacked layer and durably put it in place.
@@ -331,19 +335,23 @@ class LayerStore:
         except FileNotFoundError:
             return frozenset()
 
-    def sweep(self, needed: set[str], mounted: set[str]) -> None:
-        """Remove the layers that are not ``needed``, and the set-aside copies of those that are not ``mounted``."""
+    def sweep(self, needed: set[str], mounted: Collection[_mounts.Mounted]) -> None:
+        """Remove the layers that are not ``needed``, and the set-aside copies that are not ``mounted``."""
         for directory in list(self.directory.glob("*")):
             name, _, suffix = directory.name.partition(".")
             if name.startswith(HOST_LAYER) or suffix == "new":
                 continue
             try:
-                if suffix and name not in mounted:
+                if suffix and not any(layer.may_be(directory) for layer in mounted):
                     _delete(directory)
-                elif name not in needed:
+                elif not suffix and name not in needed:
                     self._remove(directory)
             except PermissionError:
                 logger.warning("%s has files of ids that are no longer yours: remove it as root", directory)
+        layerholds.hold(self.directory)
+
+    def set_aside_copies(self) -> list[Path]:
+        return [path for path in self.directory.glob("*.*") if path.suffix != ".new"]
 
     def _remove(self, layer: Path) -> None:
         (self._root / "implicit" / layer.name).unlink(missing_ok=True)
@@ -351,6 +359,14 @@ class LayerStore:
         self._mappings.remove(layer.name)
         # If this is interrupted, the rest must not pass for the layer.
         _delete(_set_aside(layer))
+
+
+def _check_shared(directory: Path) -> None:
+    from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer
+
+    entry = CachedLayer(directory)
+    if entry.mapping == current_mapping():  # or its directories may be closed to us
+        entry.check()
 
 
 def _reserve(directory: Path) -> int:
@@ -370,17 +386,28 @@ async def _unpack_into_cache(
     await asyncio.to_thread(cache.trim, sys.maxsize, free=reserve + _EXPANSION * blob.size)
     _require_room(cache.directory, blob, reserve)
     entry.directory.mkdir()
+    entry.add_canary()  # first, so that its ctime is the oldest too
     archive = cache.archive(registry.source_of(blob))
     file = entry.directory / "blob"
     if archive and archive.exists() and await registry.grants(blob):
-        shutil.move(archive, file)  # a damaged one thus fails only once
-    else:
+        with suppress(FileNotFoundError):  # the cache may be cleaned at any moment
+            await asyncio.to_thread(shutil.move, archive, file)  # a damaged one thus fails only once
+    if not file.exists():
         await registry.blob(blob, file)
     implicit = await _unpack(file, entry.files, diff_id, reserve)
     if archive:
-        shutil.move(file, archive)
+        await _in_thread(lambda: _keep_download(file, archive))
     file.unlink(missing_ok=True)
     return implicit
+
+
+def _keep_download(file: Path, archive: Path) -> None:
+    """Put a download into the cache, which may be on another disk, full or gone."""
+    try:
+        with open(file, "rb") as source, statefile.writing(archive, durable=False) as copy:
+            shutil.copyfileobj(source, copy)
+    except OSError as error:
+        logger.warning("cannot keep the download %s: %s", archive, error)
 
 
 async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> bytes:
@@ -403,14 +430,12 @@ async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> by
 
 def _make_way(layer: Path) -> None:
     """Free a layer's name. Containers may have its files mounted, so they stay."""
-    if layer.exists():
+    if os.path.lexists(layer):
         _set_aside(layer)
-    else:
-        layer.unlink(missing_ok=True)  # a link into a deleted cache
 
 
 def _delete(layer: Path) -> None:
-    """Remove a layer. If it is the cache's, the cache drops it too, unless another cluster needs it."""
+    """Remove a layer. A shared one goes too, unless another cluster holds it."""
     if not layer.is_symlink():
         trees.remove(layer)
         return
@@ -418,13 +443,16 @@ def _delete(layer: Path) -> None:
 
     cache = LayerCache.of_link(layer)
     entry = layer.readlink().parent
-    layer.unlink()
-    if entry.exists():
+    layerholds.release(layer)
+    if os.path.exists(entry):
         cache.trim(sys.maxsize, released=[entry.name])
 
 
 def _set_aside(layer: Path) -> Path:
-    return layer.rename(layer.with_name(f"{layer.name}.{secrets.token_hex(4)}"))
+    aside = layer.rename(layer.with_name(f"{layer.name}.{secrets.token_hex(4)}"))
+    if aside.is_symlink():
+        layerholds.hold(layer.parent)  # a lease has its link's name
+    return aside
 
 
 async def _in_thread(work: Callable[[], None]) -> None:

@@ -1,27 +1,31 @@
-"""The user's cache of pulled layers, which all their clusters share.
+"""The pulled layers that all of a user's clusters share. Containers run on them, so they are in the data directory.
 
 ::
 
     layers/<name>.<id mapping>.<random>/    an entry, whose files never change
         fs/                                 the unpacked layer
         layer                               a symlink to fs, which marks the entry as complete
+        canary                              an empty file of the year 1970
         record                              its size, and the registries that have served it
         seals/fs, implicit                  as in a store
+        lease, held-by.<key>                who holds it (see componentbase/host/layerholds.py)
     locks/<name>                            held while an entry of that layer is made, linked to or removed
-    stores/<hash>                           a symlink to each image store that links to entries
-    archives/                               if the user makes this directory, downloads are kept in it
+    stores/<key>                            a symlink to each image store that links to entries
 
-A store's ``layers/<name>`` is a symlink to an entry's ``layer``, so the two may be on different file systems. A plain
-user's ``rm -r`` cannot remove all of ``fs``, but it does remove ``layer``: the store then finds its layer missing.
+If the user makes ``archives/`` in the cache directory, downloads are kept in it.
+
+A store's ``layers/<name>`` is a symlink to an entry's ``layer``, so the two may be on different file systems. Nobody
+compares an entry's files while it has both ``layer`` and ``canary``. A plain user's ``rm -r`` cannot remove all of
+``fs``, but it does remove the first; a clean-up by age that takes any file takes the second.
 """
 
-import fcntl
 import hashlib
 import logging
 import os
 import re
 import secrets
 import shutil
+import sys
 from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
@@ -30,7 +34,8 @@ from typing import NamedTuple
 import orjson
 
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.host import imagecache, statefile, trees
+from minik8s.componentbase.host import imagecache, layerholds, statefile, trees
+from minik8s.kubelet.cri.native.imagestore import _locks
 from minik8s.kubelet.cri.native.imagestore._seals import Seals
 
 logger = logging.getLogger(__name__)
@@ -51,7 +56,7 @@ def size_limit() -> int:
 
 
 class CachedLayer(NamedTuple):
-    """An entry of the cache. ``size`` is in bytes on the disk, and zero if the entry is incomplete."""
+    """A shared layer. ``size`` is in bytes on the disk, and zero if the entry is incomplete."""
 
     directory: Path
     size: int = 0
@@ -80,8 +85,48 @@ class CachedLayer(NamedTuple):
     def seals(self) -> Seals:
         return Seals(self.directory / "seals")
 
+    @property
+    def name(self) -> str:
+        return self.directory.name.partition(".")[0]
+
+    @property
+    def mapping(self) -> str:
+        return self.directory.name.split(".")[1]
+
+    @property
+    def has_canary(self) -> bool:
+        return os.path.exists(self.directory / imagecache.CANARY)
+
+    def add_canary(self) -> None:
+        canary = self.directory / imagecache.CANARY
+        canary.touch(0o600)
+        os.utime(canary, (0, 0))
+
+    def check(self, *, reads_files: bool = False) -> bool:
+        """Return whether the entry is whole, and mark it as lost if it is not. Call under its id mapping.
+
+        It is compared with its seal only with ``reads_files``, or if its canary is gone.
+        """
+        if not self.link_target.is_dir():
+            return False
+        if self.has_canary and not reads_files:
+            return True
+        if not self.seals.is_intact(self.files, reads_files=reads_files):
+            self.mark_lost()
+            return False
+        with suppress(OSError):  # on a full disk, it is compared again
+            self.add_canary()
+        return True
+
+    def mark_lost(self) -> None:
+        """Make every store miss the layer. Its files stay, since containers may have them mounted."""
+        logger.warning("%s is damaged, and will be pulled again", self.directory)
+        self.link_target.unlink(missing_ok=True)
+
     def publish(self, source: str, implicit: bytes) -> None:
         """Seal the verified ``files``, flush them, and then mark the entry as complete."""
+        if not self.has_canary:
+            self.add_canary()
         (self.directory / "implicit").write_bytes(implicit)
         size = self.seals.write(self.files.name, self.files, durable=False)
         self._replace(size=size).add_source(source, durable=False)
@@ -104,7 +149,7 @@ def mapping_of(link: Path) -> str:
 
 
 class LayerCache:
-    """The cache in ``directory``. Methods that take a layer's name need its lock, except :meth:`lock_path`."""
+    """The shared layers in ``directory``. Methods that take a layer's name need its lock, except :meth:`lock_path`."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -122,13 +167,10 @@ class LayerCache:
         """Return an undamaged entry of a layer, and record its use."""
         for directory in self._layers.glob(f"{name}.{mapping}.*"):
             entry = CachedLayer.read(directory)
-            if not entry.size:
-                continue
-            if entry.seals.is_intact(entry.files, reads_files=reads_files):
-                os.utime(directory / "record")
+            if entry.size and entry.check(reads_files=reads_files):
+                with suppress(FileNotFoundError):
+                    os.utime(directory / "record")
                 return entry
-            logger.warning("%s is damaged: pulling it again", directory)
-            (directory / "record").unlink()  # containers may still have it mounted
         return None
 
     def new_entry(self, name: str, mapping: str) -> CachedLayer:
@@ -137,33 +179,26 @@ class LayerCache:
 
     def archive(self, source: str) -> Path | None:
         """Return where the download of ``source`` is kept, if downloads are kept."""
-        folder = self.directory / "archives"
+        folder = self._archives()
         return folder / hashlib.sha256(source.encode()).hexdigest() if folder.is_dir() else None
+
+    def _archives(self) -> Path:
+        cache = imagecache.location() if self.directory == imagecache.layer_directory() else None
+        return (cache or self.directory) / "archives"
 
     def register(self, layers: Path) -> None:
         """Keep the entries to which a store's directory ``layers`` links, for as long as it does."""
-        name = hashlib.sha256(os.fsencode(layers)).hexdigest()[:32]
-        with suppress(FileExistsError):
-            (self.directory / "stores" / name).symlink_to(layers)
+        layerholds.register(self.directory, layers)
 
     def entries(self) -> list[CachedLayer]:
         """Return all entries, the least recently used first."""
         directories = (path for path in self._layers.glob("*") if _ENTRY.fullmatch(path.name))
+        directories = (path for path in directories if not path.is_symlink())  # one that is being migrated
         return sorted(map(CachedLayer.read, directories), key=lambda entry: entry.used_at)
 
     def needed(self) -> set[str]:
-        """Return the directory names of the entries that some store links to."""
-        names = set()
-        for store in (self.directory / "stores").glob("*"):
-            try:
-                links = [entry.path for entry in os.scandir(store) if entry.is_symlink() and os.path.exists(entry)]
-            except (FileNotFoundError, NotADirectoryError):  # its cluster was removed
-                store.unlink(missing_ok=True)
-                continue
-            for link in links:
-                with suppress(FileNotFoundError):
-                    names.add(Path(os.readlink(link)).parent.name)
-        return names
+        """Return the directory names of the entries that some store holds."""
+        return layerholds.needed(self.directory)
 
     def trim(self, limit: int, *, free: int = 0, released: Collection[str] = ()) -> int:
         """Remove entries that no store needs, and return their bytes.
@@ -173,10 +208,6 @@ class LayerCache:
         """
         entries = self.entries()
         total = sum(entry.size for entry in entries)
-        if os.environ.get(imagecache.ON_NODE_VARIABLE):
-            if total > limit:
-                (self.directory / imagecache.OVER_LIMIT).touch()
-            return 0
         needed = self.needed()
         freed = 0
         for entry in entries:
@@ -188,25 +219,54 @@ class LayerCache:
 
     def _remove_unneeded(self, entry: CachedLayer) -> bool:
         """Remove an entry unless a pull is working on its layer or has just linked to it. Return whether it is gone."""
-        lock_path = self.lock_path(entry.directory.name.partition(".")[0])
+        lock_path = self.lock_path(entry.name)
         lock_path.parent.mkdir(mode=0o700, exist_ok=True)
-        with open(lock_path, "ab") as lock:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        try:
+            with _locks.held(lock_path, blocking=False):
                 if entry.directory.name in self.needed():
                     return False
                 entry.remove()
-            except BlockingIOError:
-                return False
-            except PermissionError:
-                logger.warning("%s has files of ids that are not yours now: remove it as root", entry.directory)
-                return False
+        except BlockingIOError:
+            return False
+        except PermissionError:
+            logger.warning("%s has files of ids that are not yours now: remove it as root", entry.directory)
+            return False
         return True
 
     def prune(self) -> int:
-        """Remove all that no store needs, and return the bytes freed."""
+        """Remove all that no store needs, and the kept downloads. Return the bytes freed."""
         freed = self.trim(0)
-        for archive in (self.directory / "archives").glob("[0-9a-f]" * 64):
-            freed += archive.stat().st_size
-            archive.unlink()
+        for link in self._layers.glob("*"):
+            if link.is_symlink() and not os.path.exists(link):  # of a migration that was killed
+                link.unlink(missing_ok=True)
+        for lock in (self.directory / "locks").glob("*"):
+            if lock.is_char_device():  # imagecache.create was killed
+                lock.unlink(missing_ok=True)
+                continue
+            with suppress(OSError), _locks.held(lock, blocking=False):  # releasing it removes it
+                pass
+        for archive in self._archives().glob("[0-9a-f]" * 64):
+            with suppress(FileNotFoundError):  # the cache may be cleaned at any moment
+                freed += archive.stat().st_size
+                archive.unlink()
         return freed
+
+
+def existing() -> list[LayerCache]:
+    """Return the user's shared layers, and any that are still in the cache directory. Raises CacheError."""
+    directories = dict.fromkeys([imagecache.layer_directory(), imagecache.location()])
+    return [LayerCache(directory) for directory in directories if directory and os.path.isdir(directory)]
+
+
+def free_disk(folder: Path, free: int | None) -> int:
+    """Remove unneeded layers from the disk of ``folder`` until it has ``free`` bytes, or else all. Return their bytes.
+
+    This waits for another node that does the same, so that the caller finds the space free afterwards.
+    """
+    freed = 0
+    for cache in existing():
+        # The devices would differ between the subvolumes of one disk.
+        if shutil.disk_usage(cache.directory).total == shutil.disk_usage(folder).total:
+            with _locks.held_directory(cache.directory):
+                freed += cache.prune() if free is None else cache.trim(sys.maxsize, free=free)
+    return freed

@@ -1,10 +1,11 @@
-"""The program behind ``mk8s image cache`` and ``prune``. Its argument is ``show``, ``prune`` or ``trim``."""
+"""The program for the shared layers. Its argument is ``show``, ``prune``, ``trim`` or ``migrate``."""
 
 import argparse
 import sys
 
 from minik8s.componentbase.host import imagecache
-from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache, size_limit
+from minik8s.kubelet.cri.native.imagestore import _migration
+from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, existing, size_limit
 
 
 def _megabytes(size: int) -> str:
@@ -16,28 +17,34 @@ def _summary(entries: list[CachedLayer]) -> str:
 
 
 def _run(verb: str) -> None:
-    directory = imagecache.location()
+    directory = imagecache.layer_directory()
     if directory is None:
         raise imagecache.CacheError(f"the image cache is turned off: unset {imagecache.VARIABLE}, or name a directory")
-    cache = LayerCache(directory)
     if verb == "prune":
-        print(f"freed {_megabytes(cache.prune())}")
+        print(f"freed {_megabytes(sum(cache.prune() for cache in existing()))}")
+        _migration.remove_remains()
+    elif verb == "migrate":
+        _migration.migrate()
     elif verb == "trim":
-        (directory / imagecache.OVER_LIMIT).unlink(missing_ok=True)
-        cache.trim(size_limit())
+        for cache in existing():
+            cache.trim(size_limit())
     else:
         limit = size_limit()
-        entries = cache.entries()
-        needed = cache.needed()
+        entries = []
+        unneeded = []
+        for cache in existing():
+            needed = cache.needed()
+            entries += cache.entries()
+            unneeded += [entry for entry in cache.entries() if entry.directory.name not in needed]
         print(f"directory: {directory}")
         print(f"layers:    {_summary(entries)}")
-        print(f"unneeded:  {_summary([entry for entry in entries if entry.directory.name not in needed])}")
+        print(f"unneeded:  {_summary(unneeded)}")
         print(f"limit:     {_megabytes(limit)}")
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("verb", choices=("show", "prune", "trim"))
+    parser.add_argument("verb", choices=("show", "prune", "trim", "migrate"))
     try:
         _run(parser.parse_args().verb)
     except (imagecache.CacheError, OSError) as error:

@@ -4,14 +4,16 @@
 
     images.json             the index: image id -> names, digests, size, configuration, layers
     layers/<name>/          an unpacked layer, renamed into place once complete (named by layer_name),
-                            or a symlink to a pulled layer in the user's cache (see cache.py)
-    layers/<name>.<random>  a damaged layer that was replaced, kept while containers may have it mounted
+                            or a symlink to a pulled layer that the user's clusters share (see cache.py)
+    layers/<name>.<random>  a layer that was replaced, kept while containers have it mounted
+    leases/<name>           holds a shared layer (see componentbase/host/layerholds.py)
     seals/<name>            the layer's checksums (see _seals.py)
     mappings/<name>         the id mapping that the layer was unpacked with (see _owners.py)
     implicit/<name>         the parent directories that this layer's archive omits, if any (see parents.py)
     host/<24 hex>/          the layer of the image mk8s.local/host (see host.py)
     blobs/<name>.blob       a layer being downloaded; removed once it is unpacked
     in-use/<container id>   the ids of the images that this container uses
+    mounts/<container id>   the layers that it runs on (see _mounts.py)
 
 Writers take ``flock`` locks, so two nodes that pull the same image download it once. A layer is flushed to disk
 before it gets its name (:mod:`._layers`), and the index after that (:mod:`._index`).
@@ -28,10 +30,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from minik8s.componentbase.host import statefile
-from minik8s.kubelet.cri.native.imagestore import _platforms
+from minik8s.componentbase.host import layerholds, statefile
+from minik8s.kubelet.cri.native.imagestore import _mounts, _platforms
 from minik8s.kubelet.cri.native.imagestore._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
-from minik8s.kubelet.cri.native.imagestore._layers import HOST_LAYER, LayerStore, layer_name, open_lock
+from minik8s.kubelet.cri.native.imagestore._layers import HOST_LAYER, LayerStore, layer_name
+from minik8s.kubelet.cri.native.imagestore._locks import open_lock
 from minik8s.kubelet.cri.native.imagestore._owners import Owners
 from minik8s.kubelet.cri.native.imagestore.manifest import (
     configuration,
@@ -48,6 +51,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 _CLUSTER_STORE = ".images"
+#: The report about those that run on a lost layer.
+LOSS = "image files were deleted under {}: delete those pods, and new ones get their images again"
 _OWNERS = {
     Owners.UNMAPPED: "image {} was unpacked with other user ids than you have now: " + REMEDY.format("it"),
     Owners.UNKNOWN: "all files of image {} are root's, perhaps because it was unpacked without subordinate ids: "
@@ -87,8 +92,8 @@ class ImageStore:
     With ``repairs``, a pull or load reads the layers that are already there, and replaces damaged ones. That is too
     slow for a kubelet, which may pull at each start of a container.
 
-    A cluster's store, ``.images``, keeps pulled layers in the user's cache. One in a directory that the user chose
-    holds them itself.
+    A cluster's store, ``.images``, shares pulled layers with the user's other clusters. One in a directory that
+    the user chose holds them itself.
     """
 
     def __init__(self, root: str, *, repairs: bool = False) -> None:
@@ -99,6 +104,9 @@ class ImageStore:
         self._used = set[str]()
         self.host_layers = self._root / "host"
         self.layers = self._layers.directory
+        self._mounts = _mounts.Mounts(self._root)
+        self._repairs = repairs
+        self._layers.hold()
 
     # Lookups
 
@@ -170,7 +178,7 @@ class ImageStore:
         if image_id is None:
             return False
         entry = self._index.entries()[image_id]
-        if not self._is_complete(entry):
+        if not await self._is_complete(entry):
             return False
         owners = await self._owners(entry)
         if not entry.get("pinned"):
@@ -179,20 +187,39 @@ class ImageStore:
             raise RuntimeServiceError(_OWNERS[owners].format(name))
         return True
 
-    def _is_complete(self, entry: Entry) -> bool:
-        return all((self.layers / name).is_dir() for name in layer_names(entry))
+    async def _is_complete(self, entry: Entry) -> bool:
+        return all([await self._layers.is_whole(name) for name in layer_names(entry)])
 
     def loss(self) -> str:
-        """Return a message with the remedy if the cache was deleted under containers, else an empty string."""
-        entries = [self._index.entries().get(image_id) for image_id in self._in_use()]
-        is_intact = all(entry and self._is_complete(entry) for entry in entries)
-        cache = None if is_intact else self._layers.deleted_cache()
-        if cache is None:
-            return ""
-        return (
-            f"the image cache {cache} was deleted, and running containers have lost their images' files: "
-            "delete their pods, or run mk8s down and up; the images are then pulled again"
-        )
+        """Return a message with the remedy if running containers have lost layers, else an empty string."""
+        is_lost = any(self._has_lost_layer(container) for container in self._containers())
+        return LOSS.format("running containers") if is_lost else ""
+
+    async def containers_with_loss(self, containers: Iterable[str]) -> list[str]:
+        """Return those of these running containers that run on a layer which has been deleted or cleaned since."""
+        for link in layerholds.links(self.layers):
+            await self._layers.is_whole(link.name)
+        return [container for container in containers if self._has_lost_layer(container)]
+
+    def _has_lost_layer(self, container: str) -> bool:
+        return any(layer.is_lost(self.layers) for layer in self._mounted_by(container))
+
+    def _mounted_by(self, container: str) -> list[_mounts.Mounted]:
+        """Return a container's layers. An earlier release recorded only its images, which may have left the index."""
+        if (recorded := self._mounts.read(container)) is not None:
+            return recorded
+        names: set[str] = set()
+        with suppress(FileNotFoundError):  # it has no stored image, or has just gone
+            for image_id in (self._root / "in-use" / container).read_text().split():
+                entry = self._index.entries().get(image_id)
+                names.update(layer_names(entry) if entry else (link.name for link in layerholds.links(self.layers)))
+        return [_mounts.Mounted(name.partition(".")[0]) for name in names]
+
+    def _containers(self) -> list[str]:
+        return [file.name for file in (self._root / "in-use").glob("[!.]*")]
+
+    def _mounted(self) -> set[_mounts.Mounted]:
+        return {layer for container in self._containers() for layer in self._mounted_by(container)}
 
     async def _owners(self, entry: Entry) -> Owners:
         """Adapt an image's layers to this process's id mapping, and return whether its files have their owners."""
@@ -212,13 +239,13 @@ class ImageStore:
 
     async def damage(self, name: str) -> str:
         """Return a message with the remedy if files of an image are missing or truncated, else an empty string."""
-        if loss := self.loss():
-            return loss
         image_id = self._index.find(name)
         if image_id is None:
             return ""
         for layer in layer_names(self._index.entries()[image_id]):
             if await self._layers.is_broken(layer):
+                if not self._repairs:  # a kubelet, whose next attempt then pulls it
+                    await self._layers.give_up(layer)
                 return f"the files of image {name} in {self.layers / layer} are damaged: {REMEDY.format('it')}"
         return ""
 
@@ -228,7 +255,16 @@ class ImageStore:
         """Keep the layers of these images for as long as the container exists."""
         directory = self._root / "in-use"
         directory.mkdir(parents=True, exist_ok=True)
+        image_ids = list(image_ids)
+        entries = filter(None, map(self._index.entries().get, image_ids))
+        self._mounts.write(container, [self.layers / name for entry in entries for name in layer_names(entry)])
         statefile.write(directory / container, "\n".join(image_ids).encode(), durable=False)
+
+    def unmounted(self, container: str) -> None:
+        """Record that a container has exited. It keeps its images, but no longer runs on their layers."""
+        if (self._root / "in-use" / container).exists():
+            with suppress(OSError):  # on a full disk, a replaced layer stays until the container is removed
+                self._mounts.clear(container)
 
     def _in_use(self) -> set[str]:
         """Return the ids of the images that any node's containers use, cached until the set of containers changes."""
@@ -241,6 +277,7 @@ class ImageStore:
 
     def release(self, container: str) -> None:
         (self._root / "in-use" / container).unlink(missing_ok=True)
+        self._mounts.remove(container)
 
     def _read_in_use(self) -> set[str]:
         """Return the ids of the images that any node's containers use."""
@@ -251,17 +288,22 @@ class ImageStore:
         return held
 
     async def free_replaced(self) -> None:
-        """Remove the images that have lost their names and that no container uses.
+        """Remove the images that have lost their names, and the replaced layers, that no container uses.
 
         While a pull or load is running this does nothing, so call it after those.
         """
         replaced = {image_id for image_id, entry in self._index.entries().items() if is_replaced(entry)}
-        if replaced and replaced - self._read_in_use():
+        if (replaced and replaced - self._read_in_use()) or self._has_unused_copies():
             try:
                 # The thread gets a store of its own, since the cached index is not thread-safe.
                 await asyncio.to_thread(ImageStore(str(self._root))._sweep_index)  # noqa: SLF001
             except OSError as error:
                 logger.warning("cannot free a replaced image: %s", error)
+
+    def _has_unused_copies(self) -> bool:
+        copies = self._layers.set_aside_copies()
+        mounted = self._mounted() if copies else set()
+        return any(not any(layer.may_be(copy) for layer in mounted) for copy in copies)
 
     def _sweep_index(self) -> None:
         with self._index.editing() as images:
@@ -303,7 +345,7 @@ class ImageStore:
     async def _usable_content(self, image_id: str) -> Entry | None:
         """Return an image's index entry without its names, or None if the image is gone or needs repair."""
         entry = self._index.entries().get(image_id)
-        if entry is None or not self._is_complete(entry) or await self._owners(entry) is not Owners.RIGHT:
+        if entry is None or not await self._is_complete(entry) or await self._owners(entry) is not Owners.RIGHT:
             return None
         for name in layer_names({"diff_ids": entry["diff_ids"]}):
             if await self._layers.needs_repair(self.layers / name):
@@ -416,8 +458,7 @@ class ImageStore:
         for image_id in replaced - held:
             del images[image_id]
         needed = {name for entry in images.values() for name in layer_names(entry)}
-        mounted = {name for image_id in held for name in layer_names(images[image_id])}
-        self._layers.sweep(needed, mounted)
+        self._layers.sweep(needed, self._mounted())
 
 
 __all__ = ["HOST_LAYER", "ImageFiles", "ImageNotFound", "ImageStore", "layer_name"]

@@ -11,6 +11,7 @@ from typing import TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.operations import _layermigration
 from minik8s.cluster.operations.lifecycle import orphans, relocation
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
@@ -45,6 +46,7 @@ def place(options: UpOptions, home: Home, progress: Progress, run: Callable[[Sta
     def run_here(netns_error: str) -> _T:
         if not options.dry_run:
             relocation.claim(home, stored, progress)
+            _layermigration.run_if_needed(progress)
         spec = desired_spec(home.name, options, stored, netns_error)
         if stored is None and options.system_pods != "none":
             from minik8s.cluster.operations.lifecycle import kindlayout

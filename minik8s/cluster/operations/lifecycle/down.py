@@ -24,7 +24,7 @@ from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile, system, trees
+from minik8s.componentbase.host import imagecache, layerholds, roots, statefile, system, trees
 from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -32,8 +32,6 @@ _T = TypeVar("_T")
 
 #: Seconds; the default of a pod's terminationGracePeriodSeconds.
 GRACE_PERIOD = 30.0
-#: The directory in ``$MK8S_HOME`` with the clusters that were set aside, each under the time of that.
-_ASIDE = ".replaced"
 
 
 def down(name: str, progress: Progress, *, purge: bool = False, grace_period: float | None = None) -> bool:
@@ -109,7 +107,7 @@ def _is_unclaimed_copy(home: Home) -> bool:
 def set_aside(home: Home) -> Path:
     """Move a stopped cluster's directory out of the way, and return its new path. The caller holds the lock."""
     try:
-        return put_aside(home.path, home.path.parent / _ASIDE)
+        return put_aside(home.path, home.path.parent / roots.SET_ASIDE)
     except OSError as error:  # a mount point, for example
         raise ClusterError(
             f"cannot set {home.path} aside ({error.strerror}), so the stopped cluster's data stays there; "
@@ -119,7 +117,7 @@ def set_aside(home: Home) -> Path:
 
 def is_set_aside(home: Home) -> bool:
     """Return whether :func:`set_aside` moved the cluster here, and it has not run since."""
-    return home.path.parent.parent.name == _ASIDE and bool(origin.former(home.path))
+    return home.path.parent.parent.name == roots.SET_ASIDE and bool(origin.former(home.path))
 
 
 def purge_command(directory: Path) -> str:
@@ -151,15 +149,19 @@ def _take_down(home: Home, progress: Progress, grace_period: float | None, *, pu
     elif was_running and home.exists() and not origin.former(home.path):
         with contextlib.suppress(OSError):  # a full disk must not fail the shutdown
             inventory.record(home)  # the user may have mounted a disk since `up`
+        layerholds.hold(home.path / layerholds.STORE_LAYERS)  # a node with its own file system makes no leases
     return was_running or purge
 
 
 def _purge(home: Home, progress: Progress) -> None:
     if home.temporary:
         remove_folder(home.path)
-        return
-    for note in Inventory(home).remove(added_to=kubeconfig.release_added(home)):
-        progress.note(note)
+    else:
+        for note in Inventory(home).remove(added_to=kubeconfig.release_added(home)):
+            progress.note(note)
+    with contextlib.suppress(imagecache.CacheError):
+        if directory := imagecache.layer_directory():
+            layerholds.needed(directory)  # tells other clusters' nodes that this one holds nothing
 
 
 def remove_orphan(home: Home, progress: Progress) -> bool:

@@ -13,6 +13,7 @@ from functools import partial
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
+from minik8s.cluster.operations import _layermigration
 from minik8s.cluster.operations._phases import reconfiguration, runner, verify
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase
@@ -27,6 +28,7 @@ from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose, JoinedControlPlane, Kubeadm, Origin
+from minik8s.componentbase.host import imagecache
 
 
 def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = False, verifies: bool = True) -> None:
@@ -89,6 +91,12 @@ def _preparation(provider: Provider, journal: Journal, progress: Progress) -> Ph
 
 
 def _follow_ups(spec: Spec, home: Home, progress: Progress) -> Iterator[Phase]:
+    if not isinstance(spec.layout, Compose) and imagecache.needs_migration():
+        # After the kubelets, which mount the new place on nodes that have their own file system.
+        migrate = partial(
+            _placement.with_network_rights, home, spec, None, lambda _: _layermigration.run_if_needed(progress)
+        )
+        yield Phase("layers", "check the pulled layers, and move them to the data directory", migrate)
     if boot.BOOTED.is_dir() and boot.unit(home).exists():
         yield Phase("boot-unit", "make the boot unit run this version", lambda: progress.done(boot.enable(home)))
     if isinstance(spec.role, Origin | JoinedControlPlane):  # an earlier release shared too many files

@@ -20,6 +20,7 @@ from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, storepeers, wireguard
 from minik8s.cluster.machines.supervisor import MODULE
+from minik8s.cluster.operations import _layermigration
 from minik8s.cluster.operations._phases import runner, verify
 from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.runner import Phase
@@ -267,6 +268,7 @@ def launch(
     """Start this host's missing processes, and wait for nothing."""
     relocation.claim_joined(home, spec, progress)
     inventory.record_location(home)
+    _layermigration.run_if_needed(progress)
     # A supervisor of an earlier release would not start the balancer.
     if API_BALANCER not in spec.ports and not control.supervisor_alive(home):
         spec.ports[API_BALANCER] = ports.choose(API_BALANCER_PORT, spec.ports.values())

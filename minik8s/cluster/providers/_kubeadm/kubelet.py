@@ -4,25 +4,22 @@ import os
 import sys
 
 from minik8s.cluster.host import filesystem
-from minik8s.cluster.providers._kubeadm import initscript
+from minik8s.cluster.providers._kubeadm import initscript, sharedlayers
 from minik8s.cluster.state.spec import MACHINE_VARIABLES
-from minik8s.componentbase.host import imagecache, programs
+from minik8s.componentbase.host import imagecache, layerholds
 
 
 def _enter(namespace: str) -> dict[str, str]:
-    """Trim the image cache if it is over its limit, then enter the node's mount namespace.
-
-    Return the variables that give the kubelet that cache, if its path leads to the same directory in there.
-    """
-    cache = imagecache.usable()
-    stat_outside = cache and cache.stat()
-    if cache and (cache / imagecache.OVER_LIMIT).exists():
-        programs.run_attached(
-            [sys.executable, "-P", "-m", "minik8s.kubelet.cri.native.imagestore.cachecommand", "trim"]
-        )
+    """Enter the node's mount namespace, and return the variables that give its kubelet the user's shared layers."""
+    directories = sharedlayers.directories()
+    variables = {imagecache.VARIABLE: imagecache.OFF, imagecache.ON_NODE_VARIABLE: "1"}
+    if shared := imagecache.usable():
+        variables = {imagecache.VARIABLE: str(imagecache.location()), imagecache.ON_NODE_VARIABLE: str(shared)}
+    for directory in directories:
+        layerholds.needed(directory)  # the node goes by the records that this leaves
+    sharedlayers.mount(namespace, directories)
     filesystem.enter(namespace)
-    is_mounted = cache and stat_outside and cache.is_dir() and os.path.samestat(stat_outside, cache.stat())
-    return {imagecache.VARIABLE: str(cache) if is_mounted else imagecache.OFF, imagecache.ON_NODE_VARIABLE: "1"}
+    return variables
 
 
 def main(namespace: str) -> None:

@@ -19,12 +19,12 @@ from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.kubeadm import Flags
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._kubeadm import initscript, nodefiles, programs, staticpods
+from minik8s.cluster.providers._kubeadm import initscript, nodefiles, programs, sharedlayers, staticpods
 from minik8s.cluster.providers._kubeadm.nodefiles import File
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import imagecache, statefile, userfile
+from minik8s.componentbase.host import statefile, userfile
 
 
 def provision(spec: Spec, home: Home, progress: Progress) -> None:
@@ -96,8 +96,7 @@ def _mount(spec: Spec, home: Home, node: str, extra_mounts: list[Bind]) -> None:
         os.makedirs(directory, exist_ok=True)
     log.touch(0o600)
     shared = [Bind(os.path.realpath(path), path) for path in (root_dir, images)]
-    if cache := imagecache.usable():  # the store links into it
-        shared.append(Bind(str(cache), str(cache)))
+    shared += [Bind(str(path), str(path)) for path in sharedlayers.directories()]  # the store links into them
     log_mount = Bind(os.path.realpath(log), initscript.LOG)
     logins = _registry_logins(extra_mounts) if spec.is_from_kind else []
     installation = programs.find(spec)
