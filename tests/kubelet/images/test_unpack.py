@@ -1,10 +1,12 @@
-"""The unpacker's own readers of gzip and tar agree with the standard library's."""
+"""The unpacker's own readers of gzip and tar agree with the standard library's gzip and with Go's tar."""
 
 import gzip
 import importlib
+import io
 import os
 import subprocess
 import sys
+import tarfile
 
 import pytest
 
@@ -40,16 +42,89 @@ def test_corrupt_gzip_is_refused(read, data):
 
 @pytest.mark.root
 @pytest.mark.binary("tar")
-@pytest.mark.parametrize("tar_format", ["gnu", "pax"])
-def test_sparse_files_and_their_neighbours_are_unpacked(tmp_path, tar_format):
-    with open(tmp_path / "sparse", "wb") as file:
-        for offset in (0, 2 << 20):
-            file.seek(offset)
-            file.write(DATA[:300_000])
+@pytest.mark.parametrize(
+    "flags",
+    [["-Hgnu"], ["-Hgnu", "-G"], *(["-Hpax", f"--sparse-version={version}"] for version in ("0.0", "0.1", "1.0"))],
+    ids=" ".join,
+)
+def test_sparse_files_and_their_neighbours_are_unpacked(tmp_path, flags):
+    names = ["größe", "long" * 30, "plain"]
+    for name in names[:2]:
+        with open(tmp_path / name, "wb") as file:
+            for number in range(60):  # the map takes several blocks
+                file.seek(number << 15)
+                file.write(DATA[number : number + 5000])
+            file.truncate(3 << 20)
     (tmp_path / "plain").write_bytes(DATA)
     (tmp_path / "out").mkdir()
-    subprocess.run(["tar", "-cSf", "blob", f"--format={tar_format}", "sparse", "plain"], cwd=tmp_path, check=True)
+    subprocess.run(["tar", "-cSf", "blob", *flags, *names], cwd=tmp_path, check=True)
     diff_id = digest_of((tmp_path / "blob").read_bytes())
     subprocess.run([sys.executable, "-IS", unpack.__file__, "blob", "out", diff_id, "0"], cwd=tmp_path, check=True)
-    for name in ("sparse", "plain"):
+    assert sorted(os.listdir(tmp_path / "out")) == names
+    for name in names:
         assert (tmp_path / "out" / name).read_bytes() == (tmp_path / name).read_bytes()
+
+
+GNU = b"ustar  \0"
+
+
+def header(name="name", kind=tarfile.REGTYPE, data=b"", *, magic=b"ustar\x0000", rest=b"", size=None):
+    block = bytearray(tarfile.TarInfo(name).tobuf(tarfile.USTAR_FORMAT))
+    block[124:136] = b"%011o\0" % (len(data) if size is None else size)
+    block[156:157] = kind
+    block[257:265] = magic
+    block[345 : 345 + len(rest)] = rest
+    block[148:156] = b" " * 8
+    block[148:155] = b"%06o\0" % sum(block)
+    return bytes(block) + data + bytes(-len(data) % 512)
+
+
+def pax(records, kind=tarfile.XHDTYPE):
+    lines = (f"{key}={value}\n" for key, value in records.items())
+    return header("pax", kind, "".join(f"{len(line) + 4:03} {line}" for line in lines).encode())
+
+
+def names_in(data):
+    with tarfile.open(fileobj=io.BytesIO(data), mode="r:", tarinfo=unpack.Member) as archive:
+        return archive.getnames()
+
+
+NAMES = {
+    "ustar prefix": (header(rest=b"a/b"), "a/b/name"),
+    "GNU times": (header(magic=GNU, rest=b"15316227472\0" * 2), "name"),
+    "prefix of an old Go": (header(magic=GNU, rest=b"usr/lib"), "usr/lib/name"),
+    "V7 has no prefix": (header(magic=bytes(8), rest=b"junk"), "name"),
+    "star's shorter prefix": (
+        header(rest=b"p" * 131 + b"15316227472\0" * 2 + bytes(8) + b"tar\0"),
+        "p" * 131 + "/name",
+    ),
+    "long name over pax": (pax({"path": "pax"}) + header("@", b"L", b"long\0") + header(), "long"),
+    "the last pax header": (pax({"path": "first"}) + pax({"uid": "1"}) + header(), "name"),
+    "empty pax value": (pax({"path": ""}) + header(), "name"),
+    "global header": (pax({"path": "global"}, tarfile.XGLTYPE) + header(), "name"),
+    "sparse name of a plain file": (pax({"GNU.sparse.name": "other"}) + header(), "name"),
+    "directory with a size": (header(kind=tarfile.DIRTYPE, size=512), "name"),
+    "size in a pax record": (pax({"size": "3"}) + header(data=b"abc", size=0), "name"),
+}
+
+
+@pytest.mark.parametrize("case", NAMES)
+def test_names_are_read_as_go_reads_them(case):
+    entry, name = NAMES[case]
+    assert names_in(entry + header("next")) == [name, "next"]
+
+
+INVALID = {
+    "empty block": bytes(512),
+    "pax number": pax({"uid": "1_0"}) + header(),
+    "pax length": header("pax", tarfile.XHDTYPE, b"99 path=a\n") + header(),
+    "negative size": pax({"size": "-512"}) + header(),
+    "overlapping extents": pax({"GNU.sparse.map": "0,2,1,2", "GNU.sparse.size": "9"}) + header(data=b"abcd"),
+    "extents without data": pax({"GNU.sparse.map": "0,8", "GNU.sparse.size": "9"}) + header(data=b"abcd"),
+}
+
+
+@pytest.mark.parametrize("case", INVALID)
+def test_what_go_refuses_is_refused(case):
+    with pytest.raises(tarfile.ReadError, match="invalid tar header"):
+        names_in(header("first") + INVALID[case] + header("next"))

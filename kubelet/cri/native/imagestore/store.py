@@ -164,8 +164,7 @@ class ImageStore:
         held = {}
         for diff_id in sizes.keys() & diff_ids:
             name = layer_name(diff_id)
-            is_usable = (self.layers / name).is_dir() and await self._layers.owners(name) is not Owners.UNMAPPED
-            if is_usable and not await self._layers.is_broken(name):
+            if await self._layers.is_usable(name) and not await self._layers.is_broken(name):
                 held[diff_id] = sizes[diff_id]
         return held
 
