@@ -1,8 +1,9 @@
 """A sequential writer and a reader for bbolt files, the format of etcd's database and snapshots.
 
-A file consists of 4 KiB pages: two meta pages, a freelist and B+trees. The root tree maps each bucket name to that
-bucket's root page. In-place updates are not supported: our state is in LMDB, and this format is only for exchange
-with etcd's tools. Source: bbolt's page.go, node.go and db.go; little-endian.
+A file consists of pages: two meta pages, a freelist and B+trees. We write pages of 4 KiB; etcd uses the system's size.
+The root tree maps each bucket name to that bucket's root page. In-place updates are not supported: our state is in
+LMDB, and this format is only for exchange with etcd's tools.
+Source: bbolt's page.go, node.go and db.go; little-endian.
 """
 
 import struct
@@ -11,6 +12,8 @@ from pathlib import Path
 from typing import BinaryIO
 
 PAGE = 4096
+#: Where bbolt looks for the second meta page if the first is corrupt: 1 KiB to 16 MiB.
+_PAGE_SIZES = tuple(1024 << shift for shift in range(15))
 _MAGIC = 0xED0CDAED
 _VERSION = 2
 _HEADER = struct.Struct("<QHHI")  # id, flags, count, overflow
@@ -149,17 +152,25 @@ class Reader:
 
     def __init__(self, data: memoryview) -> None:
         self._data = data
-        metas = [meta for meta in map(self._meta, (0, 1)) if meta is not None]
+        first = self._meta(0)
+        second = self._second_meta([first[1]] if first else _PAGE_SIZES)
+        metas = [meta for meta in (first, second) if meta is not None]
         if not metas:
             raise FormatError("invalid database: both meta pages are corrupt")
         _, self._size, root = max(metas)
         self._buckets = {name: value for name, value, flags in self._walk(root) if flags & _IS_BUCKET}
 
-    def _meta(self, number: int) -> tuple[int, int, int] | None:
-        """Return the transaction id, page size and root page of a meta page, or None if it is corrupt."""
-        # The second meta page is at the page size, which only the first records. etcd uses the system's, nearly always
-        # 4 KiB.
-        offset = number * PAGE + _HEADER.size
+    def _second_meta(self, page_sizes: Iterable[int]) -> tuple[int, int, int] | None:
+        """Return the second meta page, which begins one page into the file, or None if it is corrupt."""
+        for size in page_sizes:
+            meta = self._meta(size)
+            if meta is not None and meta[1] == size:
+                return meta
+        return None
+
+    def _meta(self, start: int) -> tuple[int, int, int] | None:
+        """Return the transaction id, page size and root page of the meta page at ``start``; None if it is corrupt."""
+        offset = start + _HEADER.size
         if len(self._data) < offset + _META.size + _CHECKSUM.size:
             return None
         raw = bytes(self._data[offset : offset + _META.size])

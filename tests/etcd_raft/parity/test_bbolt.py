@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from minik8s.etcd_raft.parity import bbolt
 from minik8s.etcd_raft.parity.bbolt import PAGE, FormatError, Reader, Writer
 
 
@@ -52,6 +53,18 @@ def test_read_survives_one_corrupt_meta_page() -> None:
     data[PAGE + 20 : PAGE + 40] = bytes(20)
     with pytest.raises(FormatError, match="both meta pages"):
         read(bytes(data))
+
+
+@pytest.mark.parametrize("size", [4096, 16384, 65536])
+def test_the_newer_meta_page_is_found_at_any_page_size(size: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(bbolt, "PAGE", size)
+        older = write({b"a": {b"k": b"v"}})
+        newer = write({b"a": {b"k": b"v"}, b"b": {b"last": b"batch"}})
+    # The older root is a page that the newer file uses otherwise, so only the second meta page leads to the buckets.
+    expected = {b"a": {b"k": b"v"}, b"b": {b"last": b"batch"}}
+    assert read(older[:size] + newer[size:]) == expected
+    assert read(bytes(size) + newer[size:]) == expected
 
 
 @pytest.mark.parametrize("length", [0, 10, PAGE, 3 * PAGE])
