@@ -21,6 +21,8 @@ from minik8s.componentbase.x509.verify import Pool
 #: The minimum time between fetches of the issuer's keys.
 REFETCH_SECONDS = 10.0
 _TIMEOUT_SECONDS = 30.0
+#: Go's HTTP client gives up at the tenth redirect.
+_MAX_REDIRECTS = 9
 #: Upstream accepts a token so long before its ``nbf``, but never after its ``exp``.
 _CLOCK_SKEW_SECONDS = 60
 _CHECKS: Any = {"require": ["exp"], "verify_iat": False, "verify_jti": False}
@@ -78,7 +80,9 @@ class Verifier:
                 return
             self._fetched_at = current_world().monotonic()
             url = self.issuer.discovery_url or f"{self.issuer.url.rstrip('/')}/.well-known/openid-configuration"
-            async with egress.async_client(self._tls, timeout=_TIMEOUT_SECONDS) as client:
+            async with egress.async_client(
+                self._tls, timeout=_TIMEOUT_SECONDS, follow_redirects=True, max_redirects=_MAX_REDIRECTS
+            ) as client:
                 document = await _get_object(client, url)
                 if document.get("issuer") != self.issuer.url:
                     raise WebhookError(

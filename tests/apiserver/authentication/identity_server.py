@@ -20,7 +20,7 @@ from tests.apiserver.harness import Pki
 
 class IdentityServer:
     """The server's state: ``users`` by opaque token, the verbs ``allowed`` to everyone, and the reviews received
-    (``asked``). Each of ``realms`` is a further issuer, at ``url/realm``.
+    (``asked``). Each of ``realms`` is a further issuer, at ``url/realm``. ``redirects`` maps paths to locations.
     """
 
     def __init__(self, url: str, realms: Collection[str] = ()) -> None:
@@ -28,6 +28,7 @@ class IdentityServer:
         self._realms = realms
         self.users: dict[str, Object] = {}
         self.allowed: set[str] = set()
+        self.redirects: dict[str, str] = {}
         self.asked: list[Object] = []
         self.key = ec.generate_private_key(ec.SECP256R1())
 
@@ -73,7 +74,13 @@ def running(pki: Pki, realms: Collection[str] = ()) -> Iterator[IdentityServer]:
         protocol_version = "HTTP/1.1"
 
         def do_GET(self) -> None:
-            self._answer(server.get(self.path))
+            if self.path not in server.redirects:
+                self._answer(server.get(self.path.removesuffix("/")))
+                return
+            self.send_response(301)
+            self.send_header("location", server.redirects[self.path])
+            self.send_header("content-length", "0")
+            self.end_headers()
 
         def do_POST(self) -> None:
             self._answer(server.post(json.loads(self.rfile.read(int(self.headers["content-length"])))))

@@ -3,6 +3,7 @@
 import sys
 from dataclasses import replace
 
+import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
@@ -128,6 +129,18 @@ async def test_a_rotated_key_replaces_the_old_one(identities, options, monkeypat
     assert await tokens.identify(cases.token(identities, "claims"), ())
     with pytest.raises(InvalidToken, match="failed to verify signature"):
         await tokens.identify(old, ())
+
+
+@pytest.mark.parametrize("document", ["keys", ".well-known/openid-configuration"])
+async def test_an_issuers_redirects_are_followed_but_not_for_ever(identities, options, monkeypatch, document):
+    token = cases.token(identities, "claims")
+    issuer = jwt.decode(token, options={"verify_signature": False})["iss"]
+    path = f"{issuer.removeprefix(identities.url)}/{document}"
+    monkeypatch.setitem(identities.redirects, path, f"{path}/")
+    assert (await OpenIdTokens(options).identify(token, ()))[0].name == "a:jane"
+    monkeypatch.setitem(identities.redirects, f"{path}/", path)
+    with pytest.raises(InvalidToken, match="redirects"):
+        await OpenIdTokens(options).identify(token, ())
 
 
 def test_flags_that_the_file_would_override_are_refused(options):
