@@ -43,8 +43,14 @@ class ConfigBuilder:
         self._services = services
         self._record_event = record_event
 
-    def container(self, pod: v1.Pod, container: v1.Container, image: Image, attempt: int) -> ContainerConfig:
-        """Build a container's CRI configuration. Raises ContainerFailure if a reference is missing or not allowed."""
+    def container(
+        self, pod: v1.Pod, container: v1.Container, image: Image, attempt: int, plugins: ContainerConfig | None = None
+    ) -> ContainerConfig:
+        """Build a container's CRI configuration. Raises ContainerFailure if a reference is missing or not allowed.
+
+        ``plugins`` has what device plugins give the container. As upstream, its own settings take precedence, and the
+        plugins' variables are expanded in its command, arguments and ``subPathExpr``, but not in its ``env``.
+        """
         namespace = pod["metadata"]["namespace"]
 
         def skipped(source: str, keys: list[str]) -> None:
@@ -66,9 +72,11 @@ class ConfigBuilder:
             skipped=skipped,
             from_file=lambda reference: self._volumes.variable(pod, reference),
         )
+        if plugins is not None:
+            values = dict(plugins.envs) | values
         recursive = self._node.features.recursive_read_only_mounts
         mounts = self._volumes.mounts(pod, container, values, recursive_supported=recursive)
-        return containerconfig.container_config(
+        config = containerconfig.container_config(
             pod,
             container,
             self._node,
@@ -79,6 +87,9 @@ class ConfigBuilder:
             devices=self._volumes.devices(pod, container),
             target=containerconfig.target(pod, container, self._cache.pod(uid)),
         )
+        if plugins is not None:
+            _add_devices(config, plugins)
+        return config
 
     def _limit_propagation(self, pod: v1.Pod, container: v1.Container, mounts: list[Mount]) -> list[Mount]:
         """Reduce each mount's propagation to what the runtime accepts, and record a warning if that changes any."""
@@ -108,3 +119,13 @@ class ConfigBuilder:
             )
             self._record_event(pod, "Warning", "FailedToRetrieveImagePullSecret", message)
         return [secret for secret in secrets.values() if secret is not None]
+
+
+def _add_devices(config: ContainerConfig, plugins: ContainerConfig) -> None:
+    """Add the device plugins' mounts, devices and annotations, except where ``config`` has its own."""
+    mount_paths = {mount.container_path for mount in config.mounts}
+    device_paths = {device.container_path for device in config.devices}
+    config.mounts += [mount for mount in plugins.mounts if mount.container_path not in mount_paths]
+    config.devices += [device for device in plugins.devices if device.container_path not in device_paths]
+    config.cdi_devices += plugins.cdi_devices
+    config.annotations = plugins.annotations | config.annotations

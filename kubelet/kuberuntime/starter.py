@@ -12,6 +12,7 @@ from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.resources import limits
 from minik8s.kubelet.criapi import (
     ContainerConfig,
+    ContainerMetadata,
     ContainerState,
     ContainerStatus,
     PodSandboxConfig,
@@ -105,9 +106,10 @@ class ContainerStarter:
         if previous is not None and previous.state is ContainerState.CREATED:
             await self._stopper.remove_containers([previous])  # an earlier kubelet died between create and start
         try:
-            config = self._config_builder.container(pod, container, image, attempt)
+            plugins = ContainerConfig(ContainerMetadata(name, attempt), container["image"])
             if self._attach_devices and limits(container):
-                await interruptible(self._attach_devices(pod, container, sandbox_id, config))
+                await interruptible(self._attach_devices(pod, container, sandbox_id, plugins))
+            config = self._config_builder.container(pod, container, image, attempt, plugins)
         except ContainerFailure as failure:
             record_event("Warning", "Failed", f"Error: {failure}")
             raise

@@ -43,6 +43,24 @@ async def waits(node, name, why):
     await node.pod(name, why, lambda pod: state(pod).get("waiting") == waiting)
 
 
+async def test_a_plugins_variables_are_expanded_in_the_command_arguments_and_sub_paths(node, plugin):
+    await plugin.start()
+    await offers(node, 3, 3)
+    container = using(
+        1,
+        command=["light", "$(LAMPS)"],
+        args=["$(MODE)", "$$(LAMPS)"],
+        env=[{"name": "MODE", "value": "pod"}, {"name": "COPY", "value": "$(LAMPS)"}],
+        volumeMounts=[{"name": "data", "mountPath": "/data", "subPathExpr": "lamp-$(LAMPS)"}],
+    )
+    await node.create("one", container, volumes=[{"name": "data", "emptyDir": {}}])
+    await node.running("one")
+    (config,) = node.runtime.configs.values()
+    assert [*config.command, *config.args] == ["light", "a", "pod", "$(LAMPS)"]
+    assert dict(config.envs)["COPY"] == "$(LAMPS)"
+    assert list(node.kubelet.layout.pods.glob("*/volumes/*/data/lamp-a"))
+
+
 async def test_a_container_gets_what_the_plugin_returns_and_agents_can_list_it(node, plugin):
     plugin.options = {"pre_start_required": True, "get_preferred_allocation_available": True}
     plugin.response = {
