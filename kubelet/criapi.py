@@ -264,6 +264,7 @@ class ContainerStatus(Container):
     log_path: str = ""  # absolute
     mounts: list[Mount] = field(default_factory=list)
     user: ContainerUser | None = None  # None if the runtime does not report it
+    ended_by: str = ""  # not the CRI's: the kubelet's cache adds it (apimachinery.endedby)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,7 @@
 """Detects whether a pod or workload that is not ready is in a crash loop, so that waiting for it is useless."""
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import endedby, meta
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector, from_set
 from minik8s.kubeclient.rest import Client
@@ -36,6 +37,9 @@ def _pod_crash_loop(pod: Object, since: float) -> str:
         if container["ready"] or "running" in state or container["restartCount"] < _RESTARTS:
             continue
         terminated = state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
+        ended_by = endedby.recorded(pod, container["name"], terminated.get("containerID", ""))
+        if "terminated" in state and ended_by in (EndedBy.NODE, EndedBy.KUBELET):
+            continue  # it was stopped, and starts again
         if terminated.get("finishedAt") and meta.parse_time(terminated["finishedAt"]) > since:
             return (
                 f"container {container['name']} of pod/{meta.name(pod)} exited with {terminated['exitCode']}, "

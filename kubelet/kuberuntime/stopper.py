@@ -8,9 +8,10 @@ from pathlib import Path
 import orjson
 
 from minik8s.apimachinery import v1
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.componentbase.host import trees
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet import loglinks
+from minik8s.kubelet import _endings, loglinks
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService
@@ -20,10 +21,15 @@ from minik8s.kubelet.kuberuntime.hooks import HandlerRunner, HookFailed
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.logfiles import rotated
 from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.probes.results import ProbeType
 
 log = logging.getLogger(__name__)
 
 _MIN_AFTER_HOOK = 2.0  # minimum seconds to exit, however long the preStop hook took
+_PROBES: dict[ProbeType | None, EndedBy] = {
+    ProbeType.LIVENESS: EndedBy.LIVENESS_PROBE,
+    ProbeType.STARTUP: EndedBy.STARTUP_PROBE,
+}
 
 
 class ContainerStopper:
@@ -38,21 +44,30 @@ class ContainerStopper:
         self._layout = layout
         self._record_event = record_event
 
-    async def kill(self, pod: v1.Pod, kill: ContainerToKill) -> None:
-        """Stop one container, within the failed probe's grace period if it sets one, and otherwise the pod's."""
+    async def kill(self, pod: v1.Pod, kill: ContainerToKill, *, ended_by: EndedBy = EndedBy.KUBELET) -> None:
+        """Stop one container, within the failed probe's grace period if it sets one, and otherwise the pod's.
+
+        ``ended_by`` is recorded unless a probe has failed.
+        """
         grace = float(spec.termination_grace(pod))
         container = spec.container_named(pod, kill.name)
         if kill.probe is not None and container is not None:
             probe_grace = (container.get(kill.probe.field) or {}).get("terminationGracePeriodSeconds")
             grace = float(probe_grace) if probe_grace is not None else grace
+        if kill.container.state is not ContainerState.EXITED:  # a hook also fails if the program ends first
+            _endings.record(self._layout, kill.container, _PROBES.get(kill.probe, ended_by))
         await self._stop(pod, kill.container, grace, kill.message)
 
-    async def stop_all(self, pod: v1.Pod | None, observed: ObservedPod, grace: float) -> None:
+    async def stop_all(
+        self, pod: v1.Pod | None, observed: ObservedPod, grace: float, *, ended_by: EndedBy = EndedBy.KUBELET
+    ) -> None:
         """Stop every running container within one shared grace period. ``pod`` is None for an orphan.
 
         As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits:
         for the regular containers and for the sidecars declared after it, but not for init or ephemeral containers.
         """
+        for container in observed.running:
+            _endings.record(self._layout, container, ended_by)
         sidecars = [c["name"] for c in spec.init_containers(pod) if spec.is_sidecar(c)] if pod else []
         running_sidecars = [
             c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name
@@ -141,6 +156,7 @@ class ContainerStopper:
             if not layout.on_disk:
                 continue
             loglinks.remove(layout, container)
+            _endings.forget(layout, container)
             _remove_log(layout.log_of(container))
             attempt = labels.restart_count(container)
             name = labels.container_name(container)

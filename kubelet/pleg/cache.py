@@ -8,7 +8,9 @@ import logging
 import time
 from collections.abc import Callable
 
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.componentbase.retrylog import RetryLog
+from minik8s.kubelet import _endings
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import (
@@ -18,6 +20,7 @@ from minik8s.kubelet.criapi import (
     PodSandboxStatus,
     RuntimeService,
     RuntimeServiceError,
+    SandboxState,
 )
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.metrics import operations
@@ -26,6 +29,7 @@ from minik8s.kubelet.pleg import termination
 log = logging.getLogger(__name__)
 
 RELIST_SECONDS = 30.0
+_LAST_OWN_EXIT_CODE = 128  # a higher one means that a signal ended the process
 _STATE_ORDER = {
     ContainerState.CREATED: 0,
     ContainerState.UNKNOWN: 1,
@@ -103,7 +107,7 @@ class PLEG:
             self._on_change(pod_uid(status))
 
     async def _refresh_container(self, container_id: str) -> None:
-        """Fetch a container's status into the cache. On its exit, also read its termination message."""
+        """Fetch a container's status into the cache. On its exit, also find who ended it, and with what message."""
         previous = self._containers.get(container_id)
         try:
             status = await self._runtime.container_status(container_id)
@@ -117,13 +121,36 @@ class PLEG:
             return  # a stale response: container states never go backwards
         if status.state is ContainerState.EXITED and (previous is None or previous.state is not ContainerState.EXITED):
             if self._layout.on_disk:
+                status.ended_by = await self._who_ended(status)
                 status.message = await asyncio.to_thread(termination.message, self._layout, status)
         elif previous is not None and status.state is ContainerState.EXITED:
             status.message = previous.message
+            status.ended_by = previous.ended_by
+        elif previous is None and status.state is ContainerState.RUNNING:
+            _endings.forget(self._layout, status)  # it may have outlived an earlier kubelet's attempt to stop it
         self._containers[container_id] = status
         self._ids.setdefault(pod_uid(status), set()).add(container_id)
         if previous is None or previous.state is not status.state:
             self._on_change(pod_uid(status))
+
+    async def _who_ended(self, container: ContainerStatus) -> EndedBy:
+        """Return who ended an exited container.
+
+        If the kubelet did not, it was the program, unless the sandbox has ended too. That is recorded now, because the
+        sandbox may stop later for other reasons.
+        """
+        if recorded := _endings.read(self._layout, container):
+            return recorded
+        sandbox = self._sandboxes.get(container.pod_sandbox_id)
+        if sandbox is None or container.exit_code > _LAST_OWN_EXIT_CODE:  # the sandbox's event may still be on its way
+            try:
+                sandbox = await self._runtime.pod_sandbox_status(container.pod_sandbox_id)
+            except NotFound:
+                sandbox = None
+        has_sandbox = sandbox is not None and sandbox.state is SandboxState.READY
+        ended_by = EndedBy.PROGRAM if has_sandbox or container.reason == "OOMKilled" else EndedBy.NODE
+        _endings.record(self._layout, container, ended_by)
+        return ended_by
 
     def forget_container(self, id: str) -> None:
         self._forget(self._containers.pop(id, None))

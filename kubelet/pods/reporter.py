@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 
 from minik8s.apimachinery import meta, v1
+from minik8s.kubelet import _endings
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
@@ -86,6 +87,8 @@ class StatusReporter:
             if phase != reported["phase"]:  # these explain the terminal phase
                 sent.pop("reason", None)
                 sent.pop("message", None)
+            if not terminating and (annotations := _endings.annotations(pod, observed, self._runtime)):
+                self._status_manager.annotate(pod["metadata"]["uid"], annotations)
             self._status_manager.set(pod, sent)
         return reported
 

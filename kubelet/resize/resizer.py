@@ -4,6 +4,8 @@ import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery import v1
+from minik8s.apimachinery.endedby import EndedBy
+from minik8s.kubelet import _endings
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.resources import linux_resources, qos_class
 from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService, RuntimeServiceError
@@ -33,6 +35,7 @@ class Resizer:
     ) -> None:
         self._runtime = runtime
         self._cache = cache
+        self._layout = layout
         self._node = node
         self._pods = pods
         self._wake = wake
@@ -114,6 +117,7 @@ class Resizer:
                 await self._runtime.update_container_resources(running.id, limits)
                 self._allocations.set_actual(uid, running.id, resources)
             elif spec.is_sidecar(container):
+                _endings.record(self._layout, running, EndedBy.KUBELET)
                 await self._runtime.stop_container(running.id, spec.termination_grace(pod))  # the next sync restarts it
             else:
                 labels.outdate(running)

@@ -18,6 +18,7 @@ from pathlib import Path
 
 import orjson
 
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.componentbase import wait
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _unixsocket
@@ -155,7 +156,7 @@ class ShutdownServer:
         if pod and self._never_restarts(uid):
             self._status_manager.set_disruption_condition(pod, _DISRUPTED)
         try:
-            await self._stopper.stop_all(pod, observed, grace)
+            await self._stopper.stop_all(pod, observed, grace, ended_by=EndedBy.NODE)
             stopped = (self._cache.container(container.id) for container in observed.running)
             if any(container and container.exit_code == _KILLED for container in stopped):
                 self._killed.append(self._running[uid])

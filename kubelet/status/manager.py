@@ -59,6 +59,7 @@ class StatusManager:
         self._latest: dict[str, tuple[v1.Pod, v1.PodStatus]] = {}  # uid -> (pod, status)
         self._known: dict[str, v1.PodStatus] = {}  # uid -> the status that the server has
         self._versions: dict[str, str] = {}  # uid -> the resourceVersion that the watch brought last
+        self._annotations: dict[str, dict[str, str]] = {}  # uid -> those that go with its status
         self._to_delete: dict[str, v1.Pod] = {}  # uid -> the pod to be deleted
         self._mirrors: dict[str, str] = {}  # static pod UID -> mirror pod UID, or "" if it has none
 
@@ -97,6 +98,10 @@ class StatusManager:
         else:
             self._queue.add(uid)
 
+    def annotate(self, uid: str, annotations: dict[str, str]) -> None:
+        """Send annotations with the pod's next status patches, so that no reader sees the status without them."""
+        self._annotations[uid] = annotations
+
     def set_disruption_condition(self, pod: v1.Pod, message: str) -> None:
         """Add the DisruptionTarget condition, which lets owners such as Jobs tell a disruption from a failure."""
         status = (self.get(pod["metadata"]["uid"]) or pod.get("status") or {}).copy()
@@ -132,6 +137,7 @@ class StatusManager:
         self._latest.pop(uid, None)
         self._known.pop(uid, None)
         self._versions.pop(uid, None)
+        self._annotations.pop(uid, None)
         self._to_delete.pop(uid, None)
         self._mirrors.pop(uid, None)
 
@@ -161,9 +167,12 @@ class StatusManager:
         if not patch:
             return
         meta = pod["metadata"]
+        metadata: Object = {"uid": api_uid}
+        if annotations := self._annotations.get(uid):
+            metadata["annotations"] = annotations
         response = await self._pods.patch(
             meta["name"],
-            {"metadata": {"uid": api_uid}, "status": patch},
+            {"metadata": metadata, "status": patch},
             meta["namespace"],
             content_type=STRATEGIC_MERGE_PATCH,
             subresource="status",

@@ -8,7 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import endedby, meta
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts import access, calls, logs, names, network, podspec
 from minik8s.diagnosis._facts.graph import FAN_OUT, Edge, Relation, Vertex
@@ -33,6 +34,7 @@ _STARTING = (None, "ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 _NEIGHBOURS = ("Service", "NetworkPolicy", "Deployment", "StatefulSet", "Job")
 _SIGNALLED = (137, 143)
 _FIRST_SIGNAL_CODE = 128
+_PROBES = {EndedBy.LIVENESS_PROBE: "liveness", EndedBy.STARTUP_PROBE: "startup"}
 #: The usual ports of SQL Server, MySQL, NATS, PostgreSQL, RabbitMQ, Redis and MongoDB.
 _DATABASE_PORTS = (1433, 3306, 4222, 5432, 5672, 6379, 27017)
 
@@ -106,6 +108,8 @@ class Container(Vertex):
         self.started: str = (states.get("running") or {}).get("startedAt", "")
         self.is_init = self.status in ((obj.get("status") or {}).get("initContainerStatuses") or ())
         self.is_oom_killed = self.ended.get("reason") == "OOMKilled"
+        #: None if the kubelet has no record, as upstream's never has. Only then do the rules infer who ended it.
+        self.ended_by = endedby.recorded(obj, name, self.ended.get("containerID", ""))
 
     def field_path(self, name: str) -> str:
         """Return the path of one of its fields in the pod, or in the template that the pod is made from."""
@@ -135,8 +139,21 @@ class Container(Vertex):
         """Whether its problem is that its last run ended."""
         return self.state in (State.CRASHING, State.RESTARTED)
 
+    @property
+    def was_lost(self) -> bool:
+        """Whether its last run vanished from the runtime, as at a power loss."""
+        return self.ended.get("reason") == "ContainerStatusUnknown"
+
+    @property
+    def was_interrupted(self) -> bool:
+        """Whether its last run ended through no fault of the container: with its node, or for a changed spec."""
+        return not self.is_oom_killed and (self.was_lost or self.ended_by in (EndedBy.NODE, EndedBy.KUBELET))
+
     def _is_crashing(self) -> bool:
         if not self.ended:
+            return False
+        is_stuck = self.waiting.get("reason") == "CrashLoopBackOff" or not podspec.is_active(self.obj)
+        if self.was_interrupted and not is_stuck and not self._stays_ended():
             return False
         if not self.is_running:
             is_looping = not self.is_init and self.obj["spec"].get("restartPolicy") == "Always" and self.restarts > 0
@@ -150,15 +167,18 @@ class Container(Vertex):
         is_repeated = self.restarts > 1 or not self.status.get("ready")
         return is_young and is_repeated and self.lasted < _STABLE_SECONDS
 
+    def _stays_ended(self) -> bool:
+        return not (self.is_running or self.waiting) and self.obj["spec"].get("restartPolicy") == "Never"
+
     def may_crash_again(self) -> bool:
         """Return whether it was lately killed for memory, or failed after a run that this one has not outlasted."""
-        if self.lasted is None:
+        if self.lasted is None or self.was_interrupted:
             return False
         since = self.facts.now - meta.parse_time(self.ended["finishedAt"])
         is_due = self.lasted > _RECOVERED_SECONDS and since < self.lasted + _RECOVERED_SECONDS
         if since >= _STABLE_SECONDS or not (is_due or self.is_oom_killed):
             return False
-        is_killed = bool(self.event_message("probe, will be restarted") and self.killing_probe)
+        is_killed = bool((self.ended_by or self.event_message("probe, will be restarted")) and self.killing_probe)
         return self.is_oom_killed or is_killed or 0 < self.ended.get("exitCode", 0) < _FIRST_SIGNAL_CODE
 
     @cached_property
@@ -182,8 +202,10 @@ class Container(Vertex):
     @cached_property
     def killing_probe(self) -> str:
         """``liveness`` or ``startup`` if that probe ended its last run, else an empty string."""
-        if self.is_oom_killed:
+        if self.is_oom_killed or self.was_lost:
             return ""
+        if self.ended_by:
+            return _PROBES.get(self.ended_by, "")
         is_signalled = self.ended.get("exitCode") in _SIGNALLED
         fitting = [probe for probe in ("startup", "liveness") if self._lasted_as_allowed(probe)]
         for event in reversed(self.events):

@@ -18,6 +18,7 @@ _SETUP = (
     "FailedMount",
     "FailedAttachVolume",
     "FailedCreatePodSandBox",
+    "SandboxBackOff",
     "NetworkNotReady",
     "FailedPrepareDynamicResources",
 )
@@ -43,7 +44,8 @@ class Stage(enum.Enum):
 
 
 def _has_completed(container: Container) -> bool:
-    return bool(container.ended) and not (container.is_init or container.is_running or container.waiting)
+    has_ended = bool(container.ended) and not container.was_interrupted
+    return has_ended and not (container.is_init or container.is_running or container.waiting)
 
 
 def _is_pulling(waiting: Object) -> bool:

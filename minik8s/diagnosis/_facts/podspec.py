@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.apimachinery import endedby, meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis.model import Ref
 
@@ -130,7 +130,7 @@ def signature(pod: Object) -> tuple[object, ...]:
         waiting = ((container.get("state") or {}).get("waiting") or {}).get("reason", "")
         ended = last_exit(container)
         state = (ended.get("exitCode"), ended.get("reason")) if ended else re.sub(".*ImagePull.*", "pull", waiting)
-        states.append(state)
+        states.append((state, endedby.recorded(pod, container["name"], ended.get("containerID", ""))))
     status = pod.get("status") or {}
     owner = (meta.controller_of(pod) or {"uid": meta.uid(pod)})["uid"]
     unscheduled = (meta.get_condition(pod, "PodScheduled") or {}).get("message")

@@ -4,6 +4,7 @@ import re
 import signal
 
 from minik8s.apimachinery import meta, quantity
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.diagnosis._facts import access, logs, network, podspec
 from minik8s.diagnosis._facts.containers import Container, State
 from minik8s.diagnosis._facts.pods import Pod, Stage
@@ -23,6 +24,7 @@ from minik8s.diagnosis._rules.table import (
     symptom,
 )
 from minik8s.diagnosis.model import Ref
+from minik8s.diagnosis.reader import last_event
 
 #: A pattern in the kubelet's reason and message -> advice.
 _BLOCKED = {
@@ -78,7 +80,8 @@ def _last_pull_error(it: Container) -> str:
     "container {it.name} exited with {code} ({how}) {it.ended[message]}",
     "container {it.name} exited with {code} ({how})",
 )
-@shows("{failure:if}the kubelet killed it because its {it.probe.kind} probe failed", "{failure}")
+@shows("{is_killed:if}the kubelet killed it because its {it.probe.kind} probe failed", "{failure}")
+@shows("{is_by_node:if}it ended with its node or its sandbox, not by itself", "{sandbox[message]}")
 @shows("{is_timed:if}the kubelet probably killed it: it ran for as long as a failing {it.probe.kind} probe allows")
 @shows("{is_graceful:if}exit code 0 only means that it shut down cleanly when told to", "{it.probe}")
 @shows("exit code {code} usually means that {meaning}", "restarts: {restarts}")
@@ -91,15 +94,20 @@ def exits(it: Container) -> Seen:
         reason = "Failed" if it.obj["status"].get("phase") == "Failed" else "CrashLoopBackOff"
         code = it.ended.get("exitCode", 0)
         failure = it.probe and it.probe.failure
+        is_killed = bool(it.probe and (failure or it.ended_by))
+        is_by_node = it.ended_by is EndedBy.NODE
         yield seen(
             firm_if(it.state is State.CRASHING or it.restarts > 1, SUSPECT if it.is_oom_killed else HINT),
             reason=reason if it.state is State.CRASHING else "Restarted",
             code=code,
             how=it.ended.get("reason", "Error"),
             failure=failure,
-            is_timed=bool(it.probe and not failure),
+            is_killed=is_killed,
+            is_by_node=is_by_node,
+            sandbox=last_event(it.events, "SandboxBackOff") if is_by_node else None,
+            is_timed=bool(it.probe and not is_killed),
             is_graceful=bool(it.probe and not code),
-            meaning=None if it.probe or it.is_oom_killed else _EXIT_CODES.get(code),
+            meaning=None if it.probe or it.is_oom_killed or is_by_node else _EXIT_CODES.get(code),
             restarts=it.restarts or None,
             until=it.ended.get("finishedAt") or "" if reason == "Failed" else "",
             server=it.slow_server,
@@ -173,11 +181,16 @@ def ran_too_early(it: Container) -> Seen:
             yield seen(server=server.ref, ready=ready)
 
 
-@note("container {it.name} last exited with {it.ended[exitCode]} at {it.ended[finishedAt]}; restarts: {it.restarts}")
+@note(
+    "{it.was_lost:if}container {it.name} was started again after its node had lost it; restarts: {it.restarts}",
+    "{is_by_node:if}container {it.name} restarted with its node or its sandbox; restarts: {it.restarts}",
+    "container {it.name} last exited with {it.ended[exitCode]} at {it.ended[finishedAt]}; restarts: {it.restarts}",
+    "container {it.name} has restarted; restarts: {it.restarts}",
+)
 def restarted_before(it: Container) -> Seen:
     """The container has restarted, and has recovered."""
     if it.restarts and it.ended and not it.has_exited:
-        yield seen()
+        yield seen(is_by_node=it.ended_by is EndedBy.NODE)
 
 
 # -- resources --------------------------------------------------------------------------------------------------------
@@ -266,8 +279,9 @@ def throttled(it: Container) -> Seen:
 def hook_fails(it: Container) -> Seen:
     """The postStart hook fails."""
     hooks = [event for event in it.events if event.get("reason") == "FailedPostStartHook"] if it.has_exited else []
-    if hooks and it.ended.get("exitCode") in (0, 137, 143):
-        yield seen(field="lifecycle.postStart", message=hooks[-1].get("message"))
+    is_by_hook = it.has_exited and it.ended_by is EndedBy.POST_START_HOOK if it.ended_by else hooks
+    if is_by_hook and it.ended.get("exitCode") in (0, 137, 143):  # with another code, the program was ending anyway
+        yield seen(field="lifecycle.postStart", message=hooks[-1].get("message") if hooks else None)
 
 
 @cause("{reason}")

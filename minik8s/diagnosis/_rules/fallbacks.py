@@ -5,6 +5,7 @@ import re
 from itertools import filterfalse
 
 from minik8s.apimachinery import meta
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, logs, names, podspec, workloads
 from minik8s.diagnosis._facts.containers import Container, State, Variable
@@ -66,7 +67,8 @@ def outside_unreachable(it: Container) -> Seen:
 @advises("Run a command that stays in the foreground, or use a Job for work that ends.")
 def command_ends(it: Container) -> Seen:
     """The command finishes, where it is expected to keep running."""
-    if it.state is State.CRASHING and it.ended.get("exitCode") == 0 and not it.probe:
+    is_own_exit = it.ended_by in (None, EndedBy.PROGRAM) and not it.probe
+    if it.state is State.CRASHING and it.ended.get("exitCode") == 0 and is_own_exit:
         is_shell = len(it.command) == 1 and posixpath.basename(it.command[0]) in SHELLS
         yield seen(field="command", is_shell=is_shell, is_background="".join(it.command).rstrip().endswith("&"))
 

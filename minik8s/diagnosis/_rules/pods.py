@@ -52,6 +52,7 @@ _SETUP = {
     ),
     "(?i)no space left|low on resource: (ephemeral-storage|inodes)": "Free disk space on the pod's node.",
     "FailedAttachVolume": "Check that the volume's CSI driver runs, and that no other node still uses the volume.",
+    "SandboxBackOff": "See in the container runtime's log what ends the sandbox.",
     "FailedPrepareDynamicResources": "Check that the device's driver runs on the pod's node.",
     "(?i)Evicted.*(ephemeral|emptydir)": "Write less, or raise the ephemeral-storage limit or the sizeLimit.",
     "Evicted": "Set requests and limits that cover what the pod uses, or free the resource on its node.",

@@ -144,7 +144,7 @@ def secret_encoding(it: Container) -> Seen:
 
 def _crashes_unexplained(it: Container) -> bool:
     """Return whether the program keeps failing by itself, and blames neither its files nor the network."""
-    is_killed = it.is_oom_killed or it.probe
+    is_killed = it.is_oom_killed or it.probe or it.was_interrupted
     if it.state is not State.CRASHING or is_killed or not it.ended.get("exitCode"):
         return False
     return not any(logs.is_local_error(line) or logs.is_network_error(line) for line in it.errors)

@@ -3,14 +3,16 @@
 import asyncio
 import signal
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import orjson
 import pytest
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import endedby, meta
 from minik8s.cluster.state.home import short_path
 from minik8s.kubelet import component
 from minik8s.kubelet.criapi import ContainerState
+from minik8s.kubelet.shutdown import server
 from tests.kubelet.conftest import Node, state
 
 
@@ -51,6 +53,20 @@ async def test_pods_stop_without_failing_and_start_with_the_next_kubelet(node: N
     await node.until("all run", lambda: len(node.kubelet.cache.running()) == 4)
     once = await node.pod("once", "has failed", lambda pod: pod["status"]["phase"] == "Failed")
     assert meta.condition_is_true(once, "DisruptionTarget")
+
+
+async def test_the_node_is_recorded_as_the_cause_even_if_the_api_server_never_hears_of_the_stop(node, monkeypatch):
+    monkeypatch.setattr(server, "_STATUS_FLUSH_SECONDS", 0)
+    kubelet = await node.start()
+    await node.create("db")
+    run = (await node.running("db"))["status"]["containerStatuses"][0]["containerID"]
+    monkeypatch.setattr(kubelet.status_manager, "_patch_status", AsyncMock())
+    _, writer = await stop_pods(node)
+    await node.kill()
+    writer.close()
+    await node.start()
+    db = await node.pod("db", "has restarted", lambda pod: pod["status"]["containerStatuses"][0]["restartCount"])
+    assert endedby.recorded(db, "c", run) is endedby.EndedBy.NODE
 
 
 async def test_without_grace_only_pods_that_never_restart_are_stopped_and_marked(node: Node) -> None:
