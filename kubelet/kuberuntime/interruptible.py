@@ -31,6 +31,11 @@ class Interruptible:
             for task in self._running:
                 task.cancel()
 
+    def check(self) -> None:
+        """Raise Interrupted if :meth:`interrupt` was called. Any thread may call this."""
+        if self._interrupted:
+            raise Interrupted
+
     async def __call__(self, step: Awaitable[Any]) -> Any:
         """Await ``step`` and return its result. Raises Interrupted if :meth:`interrupt` is or was called."""
         if self._interrupted:

@@ -3,10 +3,11 @@
 from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import v1
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.componentbase.formats.duration import format_seconds
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
-from minik8s.kubelet import loglinks
+from minik8s.kubelet import _unwanted, loglinks
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.resources import limits
@@ -119,20 +120,28 @@ class ContainerStarter:
             message_file.touch(mode=0o666)
             message_file.chmod(0o666)
         try:
-            with tracehooks.span("CreateContainer", name, self._runtime.create_container, "client"):
+            with (
+                _unwanted.dropped_by(interruptible.check),
+                tracehooks.span("CreateContainer", name, self._runtime.create_container, "client"),
+            ):
                 container_id = await self._runtime.create_container(sandbox_id, config, sandbox_config)
         except RuntimeServiceError as error:
             record_event("Warning", "Failed", f"Error: {error}")
             raise ContainerFailure(failures.CREATE, str(error)) from None
         if interruptible.interrupted:  # a busy runtime can take minutes to create a container
-            await self._runtime.remove_container(container_id)
-            self._cache.forget_container(container_id)
+            await self._discard(container_id)
             raise Interrupted
         await self._stopper.drop_old_runs(uid, name)  # also here, since the start or its hook may fail every time
         record_event("Normal", "Created", f"Created container: {name}")
         try:
-            with tracehooks.span("StartContainer", name, self._runtime.start_container, "client"):
+            with (
+                _unwanted.dropped_by(interruptible.check),
+                tracehooks.span("StartContainer", name, self._runtime.start_container, "client"),
+            ):
                 await self._runtime.start_container(container_id)
+        except Interrupted:
+            await self._discard(container_id)
+            raise
         except RuntimeServiceError as error:
             await self._cache.refresh(sandbox_id, container_id)
             record_event("Warning", "Failed", f"Error: {error}")
@@ -149,6 +158,11 @@ class ContainerStarter:
         await self._stopper.drop_old_runs(uid, name)
         if attempt > 1:
             self._stopper.drop_old_logs(pod, name)
+
+    async def _discard(self, container_id: str) -> None:
+        """Remove a container that was created, and will never start."""
+        await self._runtime.remove_container(container_id)
+        self._cache.forget_container(container_id)
 
     def _check_backoff(
         self,
@@ -197,7 +211,8 @@ class ContainerStarter:
             record_event("Warning", "FailedPostStartHook", f"PostStartHook failed: {error}")
             status = self._cache.container(container_id)
             if status is not None:
-                await self._stopper.kill(pod, ContainerToKill(status, container["name"], "FailedPostStartHook"))
+                kill = ContainerToKill(status, container["name"], "FailedPostStartHook")
+                await self._stopper.kill(pod, kill, ended_by=EndedBy.POST_START_HOOK)
             raise ContainerFailure(failures.POST_START, f"PostStartHook failed: {error}") from None
 
 

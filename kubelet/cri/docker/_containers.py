@@ -38,7 +38,7 @@ class Containers:
             try:
                 if self._engine.is_podman:
                     return await _podman.create(self._engine, candidate, config, seccomp_path)
-                return (await self._engine.call("create_container_from_config", config, candidate))["Id"]
+                return (await self._engine.call_if_wanted("create_container_from_config", config, candidate))["Id"]
             except RuntimeServiceError as error:
                 # As cri-dockerd: an object that we lost sight of must not keep the pod from starting.
                 if "is already in use" not in str(error) or candidate != name:

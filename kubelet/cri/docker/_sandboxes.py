@@ -101,7 +101,7 @@ class Sandboxes:
 
     async def start(self, sandbox_id: str, config: criapi.PodSandboxConfig) -> None:
         """Start the pause container, connect it, and write the files that its containers mount."""
-        await self._engine.call("start", sandbox_id)
+        await self._engine.call_if_wanted("start", sandbox_id)
         ip = ""
         if config.network is not NamespaceMode.NODE:
             details = await self._engine.call("inspect_container", sandbox_id)

@@ -9,6 +9,7 @@ from typing import IO, Any
 import docker
 import orjson
 
+from minik8s.kubelet import _unwanted
 from minik8s.kubelet.cri.docker.streams import EngineStream, request
 from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
@@ -96,6 +97,16 @@ class Engine:
     async def call(self, method: str, *arguments: Any, **options: Any) -> Any:
         """Call ``docker.APIClient.<method>`` in a thread, translating its errors to CRI's."""
         return await self._in_thread(self._call, method, arguments, options)
+
+    async def call_if_wanted(self, method: str, *arguments: Any) -> Any:
+        """Like :meth:`call`, but drop the call if its pod is deleted while it waits for a thread."""
+        check = _unwanted.current_check()
+
+        def call() -> Any:
+            check()
+            return self._call(method, arguments, {})
+
+        return await self._in_thread(call)
 
     def _call(self, method: str, arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
         try:

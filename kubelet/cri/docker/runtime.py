@@ -247,7 +247,7 @@ class DockerRuntime:
 
     async def _start(self, container_id: str) -> None:
         try:
-            await self._engine.call("start", container_id)
+            await self._engine.call_if_wanted("start", container_id)
         except RuntimeServiceError as error:
             if self._engine.is_podman:
                 self._start_errors[container_id] = str(error)

@@ -5,11 +5,13 @@ import base64
 import contextlib
 import json
 import re
+import threading
 from dataclasses import replace
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from minik8s.kubelet import _unwanted
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.docker import _podcgroups, _slices, events, logs
 from minik8s.kubelet.cri.docker import engine as engine_module
@@ -27,6 +29,7 @@ from minik8s.kubelet.criapi import (
     SecurityContext,
 )
 from minik8s.kubelet.images import progress
+from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 
 POD = PodSandboxConfig(PodSandboxMetadata("pod", "uid", "default"), hostname="pod")
 TIME = "2026-01-01T00:00:0{}.000000000Z"
@@ -261,3 +264,32 @@ async def test_a_kubelet_in_a_container_runs_its_own_image_as_the_host_image(doc
     created = fake.created[-1]
     assert (created["Image"], created["Cmd"]) == ("kubelet-image", ["/bin/sh"])
     assert {mount["Target"] for mount in created["HostConfig"]["Mounts"]} == {"/etc/hosts", "/etc/resolv.conf"}
+
+
+@pytest.mark.parametrize(
+    ("method", "sent"), [("create_container_from_config", []), ("start", ["/containers/create", "/containers/c"])]
+)
+async def test_a_sandbox_whose_pod_is_deleted_in_the_queue_never_reaches_the_engine(docker, monkeypatch, method, sent):
+    """One that was already created is removed again."""
+    fake, runtime, _ = docker
+    engine = runtime._engine
+    call_if_wanted = engine.call_if_wanted
+    pod = Interruptible()
+
+    async def delete_while_all_threads_are_busy(name, *arguments):
+        if name != method:
+            return await call_if_wanted(name, *arguments)
+        released = threading.Event()
+        for _ in range(engine_module._THREADS):
+            engine._threads.submit(released.wait)
+        queued = asyncio.create_task(call_if_wanted(name, *arguments))
+        await asyncio.sleep(0)
+        pod.interrupt()
+        released.set()
+        return await queued
+
+    monkeypatch.setattr(engine, "call_if_wanted", delete_while_all_threads_are_busy)
+    with pytest.raises(Interrupted), _unwanted.dropped_by(pod.check):
+        await runtime.run_pod_sandbox(POD)
+    changes = ("/containers/create", "/containers/c/start", "/containers/c")
+    assert [path for path, _, _ in fake.requests if path in changes] == sent
