@@ -47,6 +47,7 @@ _GRACE = {
     "FailedCreate": 30.0,
     "FailedCreatePodSandBox": 30.0,
     "FailedMount": 30.0,
+    "SandboxBackOff": 30.0,
     "Unschedulable": 30.0,
     "SchedulingGated": 30.0,
     "CrashLoopBackOff": 45.0,

@@ -7,17 +7,21 @@ from dataclasses import replace
 from functools import partial
 
 from minik8s.apimachinery import v1
+from minik8s.apimachinery.endedby import EndedBy
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
+from minik8s.kubelet import _unwanted
 from minik8s.kubelet.container import dns, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure, Failure
+from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.criapi import ContainerStatus, PodSandboxConfig, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime import containerconfig, limitations
+from minik8s.kubelet.kuberuntime._sandboxbackoff import SandboxBackoff
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
-from minik8s.kubelet.kuberuntime.interruptible import Interruptible
+from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.runtimeclass import RuntimeClasses
 from minik8s.kubelet.kuberuntime.starter import ContainerStarter
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
@@ -56,6 +60,7 @@ class KubeRuntimeManager:
         self._starter = starter
         self._stopper = stopper
         self._record_event = record_event
+        self._sandbox_backoff = SandboxBackoff()
 
     async def sync_pod(self, pod: v1.Pod, failed: dict[str, Failure], interruptible: Interruptible) -> float | None:
         """Compute and apply one round of the sandbox and container kills and starts that make the pod match its spec.
@@ -73,12 +78,14 @@ class KubeRuntimeManager:
             await self._reset(pod, actions.reset)
             failed.clear()
             return 0.0
+        sandbox_delay = self._sandbox_delay(pod, observed) if actions.create_sandbox else 0.0
         if actions.kill_pod:
-            if actions.create_sandbox and observed.sandboxes:
+            if actions.create_sandbox and observed.sandboxes and not sandbox_delay:
                 self._record_event(
                     pod, "Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created."
                 )
-            await self._stopper.stop_all(pod, observed, spec.termination_grace(pod))
+            ended_by = EndedBy.NODE if actions.create_sandbox else EndedBy.KUBELET
+            await self._stopper.stop_all(pod, observed, spec.termination_grace(pod), ended_by=ended_by)
             await self._stopper.stop_sandboxes(observed)
             if actions.create_sandbox:
                 names = {c["name"] for c in spec.init_containers(pod)}
@@ -87,6 +94,8 @@ class KubeRuntimeManager:
                 )
         else:
             await asyncio.gather(*(self._stopper.kill(pod, kill) for kill in actions.kill))
+        if sandbox_delay:
+            return sandbox_delay
         if not (actions.create_sandbox or actions.init or actions.containers or actions.ephemeral):
             return None
         starting = self._start(pod, actions, failed, interruptible)
@@ -107,7 +116,7 @@ class KubeRuntimeManager:
         if actions.create_sandbox:
             for warning in dns_warnings:
                 self._record_event(pod, "Warning", "DNSConfigForming", warning)
-            sandbox_id = await self._create_sandbox(pod, config)
+            sandbox_id = await self._create_sandbox(pod, config, interruptible)
         else:
             sandbox = self._cache.pod(pod["metadata"]["uid"]).sandbox
             assert sandbox is not None, "actions without create_sandbox require an existing sandbox"
@@ -136,18 +145,39 @@ class KubeRuntimeManager:
                 log.info("%s: container %s: %s: %s", spec.full_name(pod), name, failure.reason, failure)
         return min(retry_delays) if retry_delays else None
 
-    async def _create_sandbox(self, pod: v1.Pod, config: PodSandboxConfig) -> str:
+    async def _create_sandbox(self, pod: v1.Pod, config: PodSandboxConfig, interruptible: Interruptible) -> str:
         try:
             await self._classes.check(pod)  # raises unless the pod's RuntimeClass can run here
-            with tracehooks.span("RunPodSandbox", "", self._runtime.run_pod_sandbox, "client"):
-                sandbox_id = await self._runtime.run_pod_sandbox(config)
+            with _unwanted.dropped_by(interruptible.check):
+                sandbox_id = await self._run_sandbox(config)
+        except Interrupted:
+            raise
         except RuntimeServiceError as error:
             self._record_event(pod, "Warning", "FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
             raise SandboxFailure(str(error)) from None
+        except Exception as error:  # the worker logs its traceback
+            self._record_event(pod, "Warning", "FailedCreatePodSandBox", f"Failed to create pod sandbox: {error!r}")
+            raise
         for reason, message in limitations.met_by(pod, self._node):
             self._record_event(pod, "Warning", reason, message)
         await self._cache.refresh(sandbox_id)
         return sandbox_id
+
+    async def _run_sandbox(self, config: PodSandboxConfig) -> str:
+        sandbox_id = ""
+        try:
+            with tracehooks.span("RunPodSandbox", "", self._runtime.run_pod_sandbox, "client"):
+                sandbox_id = await self._runtime.run_pod_sandbox(config)
+        finally:
+            self._sandbox_backoff.record(config.metadata.uid, created=bool(sandbox_id))
+        return sandbox_id
+
+    def _sandbox_delay(self, pod: v1.Pod, observed: ObservedPod) -> float:
+        """Return the seconds until the pod may get a new sandbox. Warn if its sandboxes keep dying."""
+        if deaths := self._sandbox_backoff.deaths_to_report(observed.uid):
+            message = f"Back-off re-creating pod sandbox: {deaths} in a row did not last; {_why_replaced(observed)}"
+            self._record_event(pod, "Warning", "SandboxBackOff", message)
+        return self._sandbox_backoff.remaining(observed.uid)
 
     def _write_hosts(self, pod: v1.Pod) -> None:
         if not self._node.layout.on_disk or not spec.has_managed_hosts_file(pod):
@@ -174,8 +204,18 @@ class KubeRuntimeManager:
         meta = pod["metadata"]
         await self._stopper.remove(self._cache.pod(meta["uid"]))
         self._starter.forget(meta["uid"])
+        self._sandbox_backoff.forget(meta["uid"])
         if self._node.layout.on_disk:
             await remove_logs(self._node.layout.pod_logs(meta["namespace"], meta["name"], meta["uid"]))
+
+
+def _why_replaced(observed: ObservedPod) -> str:
+    """Say why a pod needs a new sandbox. The CRI gives no reason for the end of one."""
+    if observed.sandbox is None:
+        return "the last one has vanished from the container runtime"
+    if observed.ready_sandboxes:
+        return "the container runtime has a ready one that is not the latest"
+    return f"the container runtime reports that the last one, {observed.sandbox.id[:13]}, has stopped"
 
 
 async def _count_user_namespaced(starting: Awaitable[float | None]) -> float | None:
