@@ -107,7 +107,12 @@ class Connection:
 
     def network_namespace(self) -> str:
         """Return the path of the runtime's network namespace, or "" if its process is not visible from here."""
+        directory = self.process_directory()
+        return f"{directory}/ns/net" if directory else ""
+
+    def process_directory(self) -> str:
+        """Return the runtime's directory in ``/proc``, or "" if its process is not visible from here."""
         with socket.socket(socket.AF_UNIX) as probe:
             probe.connect(self.path)
             pid, _uid, _gid = _UCRED.unpack(probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
-        return f"/proc/{pid}/ns/net" if pid else ""
+        return f"/proc/{pid}" if pid else ""

@@ -10,12 +10,10 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-import orjson
-
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs
 from minik8s.kubelet.cri.pauseprogram import program
-from minik8s.kubelet.cri.remote import messages
+from minik8s.kubelet.cri.remote import _verbose, messages
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
@@ -72,7 +70,7 @@ class RemoteImages:
         if not hostimage.is_built_on_host(image.repo_tags):
             return None
         response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
-        return hostimage.own_paths(orjson.loads(response.info["info"])["imageSpec"]["config"].get("Labels"))
+        return hostimage.own_paths(_verbose.image_labels(response.info))
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         """Pull an image and return its id. An image that thereby loses its last tag is removed."""
@@ -188,6 +186,12 @@ class RemoteImages:
         return full
 
     async def _ctr(self, *arguments: str) -> str:
+        runtime = (await self._connection.call(pb.VersionRequest(version="v1"))).runtime_name
+        if runtime != "containerd":
+            raise RuntimeServiceError(
+                f"{runtime} cannot load or tag images through the CRI, so it lacks {hostimage.NAME} and built images: "
+                "use an image from a registry"
+            )
         command = ["ctr", "--address", self._connection.path, "--namespace", "k8s.io", *arguments]
         try:
             result = await programs.run_async(command, timeout=None)

@@ -2,15 +2,14 @@
 
 import asyncio
 import contextlib
+import logging
 import math
 import os
 import signal
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-
-import orjson
 
 from minik8s.componentbase import wait
 from minik8s.componentbase.linux import cgroups, syscalls
@@ -21,7 +20,7 @@ from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
-from minik8s.kubelet.cri.remote import messages
+from minik8s.kubelet.cri.remote import _verbose, messages
 from minik8s.kubelet.cri.remote.connection import Connection, Deadline, Unimplemented
 from minik8s.kubelet.cri.remote.events import Seen, watch
 from minik8s.kubelet.cri.remote.images import PAUSE, RemoteImages
@@ -29,8 +28,11 @@ from minik8s.kubelet.cri.remote.logs import LogRotation
 from minik8s.kubelet.cri.remote.network import RemoteNetwork
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
+from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.criapi import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import hostimage
+
+logger = logging.getLogger(__name__)
 
 _REQUEST_TIMEOUT = 120.0  # seconds, added to a call's own timeout
 
@@ -84,25 +86,23 @@ class RemoteRuntime:
         response = await self._connection.call(pb.VersionRequest(version="v1"))
         self._version = (response.runtime_name, response.runtime_version)
         status = await self._connection.call(pb.StatusRequest(verbose=True))
-        self._uses_our_plugin = '"minik8s"' in status.info.get("cniconfig", "")
+        self._uses_our_plugin = _verbose.uses_our_cni_plugin(status.info)
         runtime_namespace = await asyncio.to_thread(self._connection.network_namespace)
         self._moves_sandboxes = not self._uses_our_plugin and _is_other_network_namespace(runtime_namespace)
-        self._supports_cdi = _supports_cdi(*self._version, status.info.get("config", ""))
+        self._supports_cdi = _supports_cdi(*self._version, _verbose.config(status.info))
         default = next((h.features for h in status.runtime_handlers if not h.name), pb.RuntimeHandlerFeatures())
         self._features = criapi.RuntimeFeatures(
             recursive_read_only_mounts=default.recursive_read_only_mounts,
             supplemental_groups_policy=status.features.supplemental_groups_policy,
             unenforced_limits=self._cgroups.unenforced_limits() if other_users() else (),
         )
-        if self._uses_our_plugin or PAUSE in status.info.get(
-            "config", ""
-        ):  # containerd 2 does not name its sandbox image
+        if self._uses_our_plugin or _verbose.names_image(status.info, PAUSE):
             await self._images.ensure_pause()
         try:
             driver = (await self._connection.call(pb.RuntimeConfigRequest())).linux.cgroup_driver
             self._systemd = driver == pb.SYSTEMD
         except Unimplemented:
-            self._systemd = messages.uses_systemd_cgroups(orjson.loads(status.info.get("config") or "{}"))
+            self._systemd = messages.uses_systemd_cgroups(_verbose.config(status.info))
         if self._pod_cidr:
             await self.update_runtime_config(self._pod_cidr)
         await self._network.start()
@@ -188,7 +188,8 @@ class RemoteRuntime:
             raise
         if move_network:
             try:
-                await self._network.take(sandbox_id, await self._namespace(sandbox_id), config.port_mappings)
+                async with self._namespace(sandbox_id) as namespace:
+                    await self._network.take(sandbox_id, namespace, config.port_mappings)
             except BaseException:
                 await self.remove_pod_sandbox(sandbox_id)
                 raise
@@ -205,12 +206,30 @@ class RemoteRuntime:
             response = await self._connection.call(request)
         return str(response.pod_sandbox_id)
 
-    async def _namespace(self, pod_sandbox_id: str) -> str:
-        """Return the path of a running sandbox's network namespace."""
+    @contextlib.asynccontextmanager
+    async def _namespace(self, pod_sandbox_id: str) -> AsyncIterator[str]:
+        """Provide a path of a running sandbox's network namespace."""
         response = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id, verbose=True))
         if response.status.state != pb.SANDBOX_READY:
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
-        return f"/proc/{orjson.loads(response.info['info'])['pid']}/ns/net"
+        if pid := _verbose.pid(response.info):
+            yield f"/proc/{pid}/ns/net"
+            return
+        runtime = await asyncio.to_thread(self._connection.process_directory)
+        if not runtime:
+            raise RuntimeServiceError("the container runtime's process is not visible, nor the sandbox's network")
+        if response.status.linux.namespaces.options.network == pb.NODE:
+            yield f"{runtime}/ns/net"
+            return
+        pinned = _verbose.pinned_network_namespace(response.info)
+        try:
+            descriptor = paths.inside(f"{runtime}/root", pinned)  # the kubelet may have other mounts
+        except OSError as error:
+            raise RuntimeServiceError(f"cannot open the sandbox's network at {pinned}: {error.strerror}") from None
+        try:
+            yield paths.by_descriptor(descriptor)
+        finally:
+            os.close(descriptor)
 
     def _sandbox_config(self, config: criapi.PodSandboxConfig) -> Any:
         # A slice of our own would stay active after the last pod.
@@ -348,7 +367,11 @@ class RemoteRuntime:
         name = response.status.annotations.get(messages.STOP_SIGNAL)
         if not name or response.status.state != pb.CONTAINER_RUNNING:
             return False
-        process = syscalls.pidfd_open(orjson.loads(response.info["info"])["pid"])
+        pid = _verbose.pid(response.info)
+        if not pid:
+            logger.warning("cannot send %s to container %s: the runtime shows no process", name, container_id[:12])
+            return False
+        process = syscalls.pidfd_open(pid)
         try:
             syscalls.pidfd_send_signal(process, signal.Signals[name])
             ended = asyncio.Event()
@@ -413,13 +436,14 @@ class RemoteRuntime:
         return await stream(self._connection, url, names, ended)
 
     async def port_forward(self, pod_sandbox_id: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        return await connect(port, namespace=await self._namespace(pod_sandbox_id))
+        async with self._namespace(pod_sandbox_id) as namespace:
+            return await connect(port, namespace=namespace)
 
     async def container_pid(self, container_id: str) -> int:
         """Return the pid of a container's main process; 0 if it is not running."""
         response = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
         running = response.status.state == pb.CONTAINER_RUNNING
-        return int(orjson.loads(response.info.get("info") or "{}").get("pid", 0)) if running else 0
+        return _verbose.pid(response.info) if running else 0
 
     async def writable_layer_usage(self, container_id: str, *, inodes: bool = False) -> int:
         """Return the bytes or inodes in a container's writable layer, as of the runtime's last measurement."""
@@ -436,12 +460,12 @@ def _is_other_network_namespace(path: str) -> bool:
     return bool(path) and not os.path.samefile(path, "/proc/thread-self/ns/net")
 
 
-def _supports_cdi(name: str, version: str, settings: str) -> bool:
+def _supports_cdi(name: str, version: str, settings: Mapping[str, Any]) -> bool:
     """Return whether the runtime resolves CDI devices: CRI-O always, containerd 1.7 if enabled, 2.0 by default."""
     if name != "containerd":
         return name == "cri-o"
     newer = messages.release(version) >= (2, 0)
-    return bool(orjson.loads(settings or "{}").get("enableCDI", newer))
+    return bool(settings.get("enableCDI", newer))
 
 
 def bind_renamed_devices(config: criapi.ContainerConfig) -> criapi.ContainerConfig:
