@@ -18,7 +18,7 @@ EXCEPTIONS = {
     "docker compose run --rm --no-deps $member": "it repairs what only an earlier release did",
     "docker compose cp etcd-1:": "it repairs what only an earlier release did",
     "docker compose run --rm admin": "the journey saves, restores and rotates with it",
-    "docker compose create": "mk8s backup restore runs it, in test_providers.py",
+    "docker compose create": "the journey restores with it",
     "docker compose -f docker-compose.yml -f source.yml up": "17 containers would compile the source, so only one does",
 }
 _VERBS = "build|compose|container|context|cp|exec|images?|logs|network|ps|pull|rmi?|run|save|stop|system|volume"

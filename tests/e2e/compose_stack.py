@@ -5,7 +5,6 @@ import fcntl
 import hashlib
 import json
 import os
-import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -17,6 +16,7 @@ import pytest
 
 from minik8s.testrunner._pinned import docker_suite
 from tests import cleanlogs
+from tests.e2e.clone import copy_work_tree
 from tests.e2e.private_engine import PrivateEngine, private_engine
 from tests.e2e.running import ROOT
 
@@ -36,7 +36,6 @@ BASE = "python:3.13-slim"
 OWNER = 12345
 #: Shared by all clones, like the guest's disk: building the base image takes minutes.
 _CACHE = Path("/var/cache/mk8s/compose")
-_BYTECODE = rf"__pycache__/\1.{sys.implementation.cache_tag}.pyc"
 #: Prints the name of the image that ``mk8s up`` wants. Given an engine, it first builds it there, as ``mk8s up`` does.
 _IMAGE_SCRIPT = """
 import pathlib, sys
@@ -134,12 +133,7 @@ class Composed:
 def fresh_clone(parent: Path) -> Iterator[Composed]:
     """Copy the work tree to ``parent/clone``, and start an engine that has its image. All tests share one build."""
     folder = parent / PROJECT
-    folder.mkdir()
-    files = run("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", ":!tests").split("\0")
-    # The launcher would compile these for the commands that run outside the containers.
-    files += [re.sub(r"(\w+)\.py$", _BYTECODE, name) for name in files if name.endswith(".py")]
-    existing = "\0".join(name for name in files if name and os.path.lexists(ROOT / name))
-    run("sh", "-c", 'tar -c --null -T - | tar -x -C "$0"', str(folder), stdin=existing)
+    copy_work_tree(folder)
     os.chown(folder, OWNER, OWNER)
     _CACHE.mkdir(parents=True, exist_ok=True)
     with (_CACHE / "image.lock").open("w") as lock:

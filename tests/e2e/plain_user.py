@@ -21,6 +21,11 @@ for path in "$BASE" "$CODE"; do
     mkdir -p "$path"; mount --rbind "$home/view$path" "$path"
 done
 """
+#: Likewise, and gives the namespace an /etc of its own.
+OWN_ETC = f"""{READABLE_CODE}
+mkdir "$home/etc"; mount -t tmpfs tmpfs "$home/etc"; mkdir "$home/etc/upper" "$home/etc/work"
+mount -t overlay -o "lowerdir=/etc,upperdir=$home/etc/upper,workdir=$home/etc/work" overlay /etc
+"""
 #: Runs a command as a real user who has subordinate ids.
 SOMEBODY = f"""{READABLE_CODE}
 echo nobody:2000000000:65536 >"$home/ids"

@@ -12,7 +12,7 @@ import pytest
 
 from tests.e2e import servers
 from tests.e2e.notes import CLAIM
-from tests.e2e.plain_user import READABLE_CODE
+from tests.e2e.plain_user import OWN_ETC
 from tests.e2e.running import ROOT, Running, eventually
 
 pytestmark = [
@@ -23,9 +23,7 @@ pytestmark = [
 ]
 
 #: Holds a mount namespace with an /etc of its own, in which nobody has subordinate ids.
-MACHINE = f"""{READABLE_CODE}
-mkdir "$home/etc"; mount -t tmpfs tmpfs "$home/etc"; mkdir "$home/etc/upper" "$home/etc/work"
-mount -t overlay -o "lowerdir=/etc,upperdir=$home/etc/upper,workdir=$home/etc/work" overlay /etc
+MACHINE = f"""{OWN_ETC}
 : >/etc/subuid; : >/etc/subgid
 echo; read end
 """

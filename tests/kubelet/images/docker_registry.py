@@ -17,7 +17,7 @@ CONFIG = """
 version: 0.1
 storage: {{filesystem: {{rootdirectory: {root}}}}}
 http: {{addr: "127.0.0.1:{port}"{tls}}}
-log: {{level: error}}
+log: {{level: error, accesslog: {{disabled: true}}}}
 """
 # Over TLS, for who knows the password.
 PRIVATE = """
