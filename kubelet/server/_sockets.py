@@ -5,40 +5,23 @@ nothing runs in the pod and no packet is sent.
 """
 
 import asyncio
-import ipaddress
-import struct
 from collections.abc import Iterator
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.linux.sockettable import CLOSE, LISTEN, SYN_SENT, endpoints
 from minik8s.kubelet.criapi import ProcessLookup, RuntimeServiceError
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.lookup import RequestError
 from minik8s.kubelet.stats.kernel import process_file
 
-#: States in ``/proc/net/tcp`` and ``udp``. A UDP socket that is bound and not connected is in TCP_CLOSE.
-_SYN_SENT = "02"
-_CLOSE = "07"
-_LISTEN = "0A"
-
-
-def _endpoint(text: str) -> tuple[str, int]:
-    """Decode ``ADDRESS:PORT``, in which the address is hexadecimal 32-bit words in the machine's byte order."""
-    words, _, port = text.partition(":")
-    packed = b"".join(struct.pack("=I", int(words[start : start + 8], 16)) for start in range(0, len(words), 8))
-    address = ipaddress.ip_address(packed)
-    return str(getattr(address, "ipv4_mapped", None) or address), int(port, 16)
-
 
 def in_state(table: str, protocol: str, state: str) -> Iterator[Object]:
     """Yield the sockets of a ``/proc/net`` table that are in a state: the remote end if connecting, else the local."""
-    for line in table.splitlines()[1:]:
-        _, local, remote, socket_state, *_ = line.split()
-        if socket_state == state:
-            address, port = _endpoint(remote if state == _SYN_SENT else local)
-            yield {"protocol": protocol, "address": address, "port": port}
+    for address, port in endpoints(table, state):
+        yield {"protocol": protocol, "address": address, "port": port}
 
 
 def of_process(pid: int, pod_ip: str) -> Object | None:
@@ -52,8 +35,8 @@ def of_process(pid: int, pod_ip: str) -> Object | None:
     sockets: Object = {"listening": [], "connecting": []}
     for name, table in tables.items():
         protocol = name[:3].upper()
-        sockets["listening"] += in_state(table, protocol, _LISTEN if protocol == "TCP" else _CLOSE)
-        sockets["connecting"] += in_state(table, protocol, _SYN_SENT)
+        sockets["listening"] += in_state(table, protocol, LISTEN if protocol == "TCP" else CLOSE)
+        sockets["connecting"] += in_state(table, protocol, SYN_SENT)
     return sockets
 
 

@@ -445,6 +445,15 @@ CASES = {
     "calls_localhost": (
         lambda port: [pod(f"dial tcp 127.0.0.1:{port}: connection refused"), service("db", 5432), pod(name="db")],
         5432, 80, "such as db:80"),
+    "machine_not_listening": (
+        lambda address: [
+            pod("curl: (7) Failed to connect to host.minik8s.internal port 5432 after 1 ms: Couldn't connect to server"),
+            Options(listening=[(address, 5432)])],
+        "127.0.0.1", "0.0.0.0", "listens only on 127.0.0.1:5432"),
+    "no_route_to_cluster": (
+        lambda is_routed: [
+            f"http://{pod()['status']['podIP']}/", pod(), Options(connection_error="timed out", is_routed=is_routed)],
+        False, True, "mk8s port-forward pod/web -n shop 80"),
     "stale_address": (
         lambda ip: [calling(ip), app(), obj("ServiceCIDR", spec={"cidrs": ["10.96.0.0/16"]})], "10.96.0.7",
         "192.0.2.7", "no Service or pod"),

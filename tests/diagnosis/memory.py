@@ -7,7 +7,7 @@ from unittest import mock
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.diagnosis import Ref, Url, diagnose, survey, trace_request
-from minik8s.diagnosis._facts import requests, store
+from minik8s.diagnosis._facts import machine, requests, store
 from minik8s.diagnosis._sockets import Socket, Sockets
 from minik8s.diagnosis.reader import Reader
 from minik8s.kubeclient.discovery import ApiResource
@@ -75,8 +75,12 @@ def flat(objects):
     return [each for part in objects for each in flat(part)] if isinstance(objects, list | tuple) else [objects]
 
 
-def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", **options):
-    """Ask about the first part: an object, a URL, or a namespace by its name. The others are the cluster's objects."""
+def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", listening=None, is_routed=True, **options):
+    """Ask about the first part: an object, a URL, or a namespace by its name. The others are the cluster's objects.
+
+    ``listening`` has the address and port of each of the machine's listeners.
+    """
+    sockets = None if listening is None else Sockets(tuple(Socket("TCP", *each) for each in listening))
     question, *_ = parts = flat(parts)
     client = Objects(each for each in parts if isinstance(each, dict))
     client.code = code
@@ -93,6 +97,8 @@ def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", **option
         mock.patch.object(store, "current_world", return_value=SimpleNamespace(time=lambda: NOW)),
         mock.patch.object(requests, "_resolve", mock.AsyncMock(return_value=list(resolves))),
         mock.patch.object(requests, "_connect", mock.AsyncMock(return_value=connection_error)),
+        mock.patch.object(machine, "_sockets", mock.AsyncMock(return_value=sockets)),
+        mock.patch.object(machine, "_lacks_route", mock.AsyncMock(return_value=not is_routed)),
         mock.patch.object(requests, "_get", mock.AsyncMock(return_value=code)),
     ):
         return asyncio.run(answer)

@@ -6,13 +6,15 @@ from ipaddress import ip_network
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.net.hostaddress import HOST_NAMES
 from minik8s.diagnosis import _wording
-from minik8s.diagnosis._facts import names, podspec, policies
+from minik8s.diagnosis._facts import machine, names, podspec, policies
 from minik8s.diagnosis._facts.graph import Edge, Vertex
 from minik8s.diagnosis._facts.names import Address, ServiceName
 from minik8s.diagnosis._facts.network import Backends, Direct, Port, connections, is_node_dns
 from minik8s.diagnosis._facts.policies import ANYBODY, EGRESS, Denial, Peer
 from minik8s.diagnosis._facts.store import Facts
+from minik8s.diagnosis._sockets import Socket
 from minik8s.diagnosis.model import Hop, Ref
 
 _DNS = Ref("Service", "kube-dns", "kube-system")
@@ -57,6 +59,7 @@ class Call(Vertex):
         self.host: str = aliases.get(address.host, address.host)
         self.is_local = names.is_local(self.host) or self.host in (self.name, self.spec.get("hostname"))
         self.is_name = not self.is_local and not names.is_ip(self.host)
+        self.is_to_machine = self.host.rstrip(".") in HOST_NAMES
         self.client = Peer.for_pod(obj) if obj["kind"] == "Pod" else ANYBODY
         self.ref = self.ref if self.client.pod else Ref(obj["kind"], self.name, api_version="")
 
@@ -78,6 +81,12 @@ class Call(Vertex):
         is_asked = self.is_certain and not (self.is_name or self.is_local or self.service)
         pods = self.facts.all("Pod") if is_asked else []
         return [pod for pod in pods if Peer.for_pod(pod).ip == self.host and podspec.is_active(pod)]
+
+    @property
+    def machine_listeners(self) -> list[Socket] | None:
+        """What listens on the port that it calls on the user's machine; None if that is unknown."""
+        is_asked = self.is_to_machine and self.address.port and self.protocol != "UDP"
+        return machine.listeners(self.facts, self.address.port) if is_asked else None
 
     @cached_property
     def suggestion(self) -> Object | None:
@@ -125,5 +134,11 @@ class Call(Vertex):
             name, service = self.resolved
             address = service["spec"].get("clusterIP", "None").replace("None", "its pods' addresses")
             yield Hop("dns", name.ref, "ok", f"{self.host} is {name.ref} in namespace {name.namespace}, at {address}")
+        elif self.is_to_machine and self.uses_cluster_dns:
+            yield Hop("dns", None, "ok", f"{self.host} is the machine that runs the cluster")
+            if self.machine_listeners is None:
+                yield Hop("socket", None, "unchecked", "whether a server there listens on all addresses")
+            elif reachable := [each for each in self.machine_listeners if not each.is_loopback]:
+                yield Hop("socket", None, "ok", f"this machine listens on {_wording.some(reachable, 8)}")
         elif self.is_certain and not (self.is_local or self.service or self.holders or self.is_dangling):
             yield Hop("dns", None, "unchecked", f"whether {self.host}, outside the cluster, resolves and answers")

@@ -1,7 +1,6 @@
 """The facts about one request, given as a URL: what its host is, which way it takes, and what the answer is."""
 
 import asyncio
-import os
 import re
 import socket
 import ssl
@@ -15,7 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import wait
 from minik8s.componentbase.net import httpstream, socketerror
 from minik8s.diagnosis import _wording
-from minik8s.diagnosis._facts import calls, certificates, names, network, podspec, routing, status
+from minik8s.diagnosis._facts import calls, certificates, machine, names, network, podspec, routing, status
 from minik8s.diagnosis._facts.calls import Call
 from minik8s.diagnosis._facts.gateways import Gateway, HTTPRoute, Ingress
 from minik8s.diagnosis._facts.graph import Edge, Relation, Vertex
@@ -112,8 +111,7 @@ class Request(Vertex):
         self.ip = "127.0.0.1" if self.host == "localhost" else self.host
         self.path = unquote(url.path.partition("?")[0])
         self.is_address = names.is_ip(url.host) or url.host == "localhost"
-        #: Compose's admin container has neither the loopback nor the resolver of the user's machine.
-        self.is_in_admin = "MK8S_CLONE" in os.environ
+        self.is_in_admin = machine.is_in_admin()
 
     @cached_property
     def known(self) -> list[Route]:
@@ -244,6 +242,16 @@ class Request(Vertex):
         """Why this machine cannot connect to the URL, if the cluster should serve it. No object shows that."""
         is_served = self.destination and (self.published or self.route)
         return self._dial(self.destination) if is_served and self.url.protocol == "TCP" else ""
+
+    @property
+    def is_unrouted(self) -> bool:
+        """Whether the connection fails because its address is inside the cluster, to which no route leads."""
+        if not self.published or names.is_local(self.ip) or not self.connection_error:
+            return False
+        targets = [edge.target.obj for edge in self.published]
+        is_inside = any(each["kind"] == "Pod" or self.ip in (each["spec"].get("clusterIPs") or ()) for each in targets)
+        is_internal = is_inside or (self.node is not None and machine.runs_cluster(self.facts))
+        return is_internal and machine.lacks_route(self.facts, self.ip)
 
     def _dial(self, ip: str) -> str:
         if self.is_in_admin:

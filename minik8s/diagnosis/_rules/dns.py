@@ -38,8 +38,8 @@ def dns_blocked(it: Call | Container) -> Seen:
 @says("with dnsPolicy {policy} it does not use the cluster's DNS, so {it.host} does not resolve")
 @advises("{it.spec[hostNetwork]:if}Set dnsPolicy to ClusterFirstWithHostNet.", "Set dnsPolicy to ClusterFirst.")
 def no_cluster_dns(it: Call) -> Seen:
-    """A pod calls a Service by name, and does not ask the cluster's DNS server."""
-    if it.resolved and not it.uses_cluster_dns:
+    """A pod calls a Service or the machine by name, and does not ask the cluster's DNS server."""
+    if (it.resolved or it.is_to_machine) and not it.uses_cluster_dns:
         policy = it.spec.get("dnsPolicy") or "ClusterFirst"
         yield seen(firm_if(it.is_certain), field="spec.dnsPolicy", policy=policy)
 
@@ -110,8 +110,10 @@ def pod_name_not_resolved(it: Call) -> Seen:
 @says("it calls {it.address}, which is the pod itself, and nothing there has that port")
 @shows("the pod listens on {listening}")
 @_shows_source
+@advises("To reach another pod, use its Service's name, such as {meant[0]}.")
 @advises(
-    "To reach another pod, use its Service's name, such as {meant[0]}.", "Use the right port, or another pod's Service."
+    "For a server on your machine, call host.minik8s.internal:{it.address.port}, and let the server listen on all "
+    "addresses. Otherwise use the right port, or another pod's Service."
 )
 def calls_localhost(it: Call) -> Seen:
     """A pod calls itself, on a port that none of its containers has."""
@@ -128,6 +130,28 @@ def calls_localhost(it: Call) -> Seen:
         meant = [f"{name}:{port.number}" for name, port in ports if it.address.port in (port.number, port.target)]
         listening = "" if isinstance(sockets, str) else sockets.describe()
         yield seen(firm_if(meant), meant=meant, listening=listening)
+
+
+@cause("MachineNotListening", hop="socket")
+@says("it calls {it.address}, but the server on this machine listens only on {loopback}, which pods cannot reach")
+@says("{is_unused:if}it calls {it.address}, but nothing on this machine listens on port {it.address.port}")
+@says("it calls {it.address}, which reaches only a server on your machine that listens on all addresses")
+@_shows_source
+@advises(
+    "{loopback:if}Let the server listen on all addresses (0.0.0.0). Other machines can then reach it too, so it needs "
+    "a password or a firewall."
+)
+@advises("Check that the server runs, and that it listens on all addresses (0.0.0.0), not only on 127.0.0.1.")
+def machine_not_listening(it: Call) -> Seen:
+    """A pod calls the user's machine, on a port where no server listens beyond the loopback."""
+    if not (it.is_to_machine and it.address.port and it.uses_cluster_dns):
+        return
+    listeners = it.machine_listeners
+    if listeners is None:
+        yield seen(HINT)
+    elif all(each.is_loopback for each in listeners):
+        weight = firm_if(it.is_certain, SUSPECT if listeners else HINT)
+        yield seen(weight, loopback=[str(each) for each in listeners], is_unused=not listeners)
 
 
 @cause("UnknownAddress", hop="dns")

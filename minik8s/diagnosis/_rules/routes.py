@@ -293,6 +293,23 @@ def not_published(it: Request) -> Seen:
         yield seen(reason=reason, is_own=is_own, near=near[:3])
 
 
+@cause("NoRouteToCluster", hop="request")
+@says("this machine has no route to {it.host}: without root, or under Compose, only pods and nodes reach that address")
+@advises(
+    "{node:if}For one port, use: mk8s port-forward {target}{target:flag} {it.url.port}. "
+    "To run a program that reaches every pod, start it in: mk8s node shell {node}"
+)
+@advises("Use 127.0.0.1 with a nodePort, or mk8s port-forward; or run the program in a node, with mk8s node shell.")
+def no_route_to_cluster(it: Request) -> Seen:
+    """This machine cannot connect to the address of a pod, a Service or a node, and has no route to it."""
+    if it.is_unrouted:
+        pods = [edge.target.obj for edge in it.published if edge.target.obj["kind"] == "Pod" and not it.node]
+        if pods:
+            yield seen(target=pods[0], node=pods[0]["spec"].get("nodeName"))
+        else:
+            yield seen()
+
+
 @cause("ConnectionFailed", hop="request", proximate=True)
 @says("this machine cannot connect to port {it.url.port} of {it.host}: {it.connection_error}")
 @advises(
@@ -301,7 +318,7 @@ def not_published(it: Request) -> Seen:
 )
 def connection_fails(it: Request) -> Seen:
     """This machine cannot connect to an address and port that the cluster should serve."""
-    if it.connection_error:
+    if it.connection_error and not it.is_unrouted:
         yield seen()
 
 

@@ -1,0 +1,57 @@
+"""The facts about the network of the machine on which the question is asked."""
+
+import contextlib
+import os
+from ipaddress import ip_address
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import sockettable
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
+from minik8s.diagnosis._facts import names
+from minik8s.diagnosis._facts.store import Facts
+from minik8s.diagnosis._sockets import Socket, Sockets
+from minik8s.diagnosis.reader import Reader
+
+
+def is_in_admin() -> bool:
+    """Return whether this is Compose's admin container, which has neither the machine's network nor its resolver."""
+    return "MK8S_CLONE" in os.environ
+
+
+def listeners(facts: Facts, port: int) -> list[Socket] | None:
+    """Return the machine's TCP listeners on a port, or None if the cluster's machine cannot be seen from here."""
+    sockets = facts.read("machine's sockets", _sockets, None)
+    return None if sockets is None else sockets.on_port(port, "TCP")
+
+
+def runs_cluster(facts: Facts) -> bool:
+    """Return whether the cluster is known to run on this machine."""
+    return facts.read("machine's sockets", _sockets, None) is not None
+
+
+def lacks_route(facts: Facts, ip: str) -> bool:
+    """Return whether the machine is known to have no route to an address, other than its default route."""
+    return facts.read(("no route", ip), lambda _: _lacks_route(ip), False)
+
+
+async def _sockets(reader: Reader) -> Sockets | None:
+    is_own_cluster = names.is_local(urlsplit(reader.client.config.server).hostname or "")
+    if not system.LINUX or is_in_admin() or not is_own_cluster:
+        return None
+    listening: list[Socket] = []
+    for name in ("tcp", "tcp6"):
+        with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
+            table = Path("/proc/net", name).read_text()
+            listening += [Socket("TCP", *each) for each in sockettable.endpoints(table, sockettable.LISTEN)]
+    return Sockets(tuple(sorted(set(listening))))
+
+
+async def _lacks_route(ip: str) -> bool:
+    if not system.LINUX:
+        return False
+    address = ip_address(ip)
+    with Rtnetlink() as netlink:
+        routes = netlink.routes(address.version)
+    return not any(address in route.network for route in routes if route.network.prefixlen)
