@@ -406,6 +406,7 @@ class RuntimeFeatures:
     # CRI has no fields for what a runtime lacks without root.
     unenforced_limits: tuple[str, ...] = ()  # of "cpu" and "memory"
     mounts_volumes: bool = True
+    has_one_user: bool = False  # it has no subordinate ids
 
 
 @runtime_checkable

@@ -12,6 +12,9 @@ _NO_NETWORK_RIGHTS = (
     "this hostNetwork pod cannot change the node's network, open raw sockets or listen on ports below 1024: "
     "that takes root, or a rootless cluster with subordinate ids (see: mk8s doctor)"
 )
+_GET_SUBORDINATE_IDS = "that takes subordinate ids (see: mk8s doctor)"
+#: With one of these, the runtime keeps root in the pod's user namespace, which has only group 0.
+_POD_CAPABILITIES = frozenset({"ALL", "NET_ADMIN", "SYS_ADMIN", "SYS_PTRACE"})
 
 
 def met_by(pod: v1.Pod, node: NodeSettings) -> Iterator[tuple[str, str]]:
@@ -24,6 +27,32 @@ def met_by(pod: v1.Pod, node: NodeSettings) -> Iterator[tuple[str, str]]:
     if not node.features.mounts_volumes and (volumes := _own_volumes(pod)):
         cause = "without root, that takes user namespaces (see: mk8s doctor)"
         yield "VolumesNotMounted", f"this pod's volumes ({', '.join(volumes)}) are not mounted: {cause}"
+    if node.features.has_one_user:
+        for container in spec.every_container(pod):
+            yield from _met_with_one_user(pod, container)
+
+
+def _met_with_one_user(pod: v1.Pod, container: v1.Container) -> Iterator[tuple[str, str]]:
+    """Yield what a container loses because any user or group but 0 takes a nested user namespace."""
+    shared = pod["spec"].get("securityContext") or {}
+    own = container.get("securityContext") or {}
+    user = own.get("runAsUser", shared.get("runAsUser"))
+    group = own.get("runAsGroup", shared.get("runAsGroup"))
+    added = _added_capabilities(container)
+    name = container["name"]
+    if not user and group and added & _POD_CAPABILITIES:
+        loss = f"as root, container {name} gets group 0 instead of {group}, so that its capabilities apply to the pod"
+        yield "GroupNotApplied", f"{loss}: to have both, {_GET_SUBORDINATE_IDS}"
+    elif (user or group) and (lost := sorted(added & (_POD_CAPABILITIES | {"NET_RAW"}))):
+        loss = f"the capabilities of container {name} ({', '.join(lost)}) do not apply to the pod's network, its mounts"
+        cure = f"run it as user and group 0; for others, {_GET_SUBORDINATE_IDS}"
+        yield "CapabilitiesNotEffective", f"{loss} or other users' processes: {cure}"
+
+
+def _added_capabilities(container: v1.Container) -> set[str]:
+    security = container.get("securityContext") or {}
+    added = {name.upper().removeprefix("CAP_") for name in (security.get("capabilities") or {}).get("add") or ()}
+    return added | {"ALL"} if security.get("privileged") else added
 
 
 def _has_limit(pod: v1.Pod, resource: str) -> bool:
@@ -42,9 +71,7 @@ def _needs_network_rights(pod: v1.Pod) -> bool:
     if not spec.is_host_network(pod):
         return False
     for container in spec.every_container(pod):
-        security = container.get("securityContext") or {}
-        added = {name.removeprefix("CAP_") for name in (security.get("capabilities") or {}).get("add") or ()}
         has_low_port = any(port["containerPort"] < _FIRST_UNPRIVILEGED_PORT for port in container.get("ports") or ())
-        if security.get("privileged") or added & {"ALL", "NET_ADMIN", "NET_RAW"} or has_low_port:
+        if _added_capabilities(container) & {"ALL", "NET_ADMIN", "NET_RAW"} or has_low_port:
             return True
     return False

@@ -151,6 +151,7 @@ class Containers:
             hide=self._node.hide,
             log_limits=self._node.log_limits,
             target=self._target_pid(record),
+            siblings=[each.pid for each in self.in_sandbox(sandbox.id) if each.state is ContainerState.RUNNING],
         )
         launched: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         connection = await self._node.spawner.spawn("monitor", launch_spec)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from minik8s.componentbase.host import imagecache
 from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri import privileges
 from minik8s.kubelet.cri.execsync import finish
@@ -141,6 +142,7 @@ class NativeRuntime:
             user_namespaces=mode == "root" and release >= (5, 19),  # overlayfs on idmapped layers
             unenforced_limits=() if mode == "root" else self._node.cgroups.unenforced_limits(),
             mounts_volumes=mode != "plain",
+            has_one_user=mode == "user" and not other_users(),
         )
 
     async def update_runtime_config(self, pod_cidr: str) -> None:

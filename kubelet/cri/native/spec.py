@@ -8,6 +8,7 @@ A launch spec holds only builtin types, because it is sent with ``marshal``. The
     sandbox             the pid of the pause process
     join                the namespaces of the pause process to join
     target              the pid of the process whose PID namespace to join, or 0
+    siblings            the pids of the pod's other running containers
     new_pid             whether to create a PID namespace
     shm                 whether the pod has its own /dev/shm
     cgroups             the cgroup directories to join
@@ -35,6 +36,7 @@ The other keys are the usual process settings: ``args``, ``env``, ``cwd``, ``use
 """
 
 import os
+from collections.abc import Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -244,6 +246,7 @@ def container_spec(
     hide: list[str],
     log_limits: criapi.LogLimits,
     target: int = 0,
+    siblings: Sequence[int] = (),
 ) -> dict[str, Any]:
     """Build a container's launch spec; the module's docstring lists the keys.
 
@@ -264,6 +267,7 @@ def container_spec(
         "sandbox": sandbox.pid,
         "join": joined,
         "target": target,
+        "siblings": list(siblings),
         "new_pid": sandbox.mode != "plain" and pod.pid is NamespaceMode.CONTAINER and not target,
         "shm": "ipc" in joined,
         "cgroups": cgroups,

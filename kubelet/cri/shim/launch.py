@@ -69,7 +69,7 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
                 _join_namespaces(sandbox, ["user"])
                 syscalls.unshare(syscalls.CLONE_NEWNS)  # we could not re-enter the host's
             if is_single_user(spec):
-                nested = singleuser.create()
+                nested = singleuser.create(spec.get("siblings"))
             if spec["shm"]:
                 shm = rootfs.sandbox_shm(sandbox)
             if spec["users"]:
@@ -303,6 +303,7 @@ def _switch_user(spec: dict[str, Any], nested: singleuser.Namespace | None, sync
     """Take on the container's user, groups and capabilities; returns the user's home directory."""
     uid, gid, groups, home = identity.resolve(spec["user"], spec["group"], spec["groups"], strict=spec["strict_groups"])
     if nested:
+        gid = singleuser.group_of(uid, gid, spec["capabilities"])
         nested.enter(uid, gid)
     if unmapped := [number for number in (uid, gid, *groups) if number >= users.COUNT]:
         if spec["users"]:

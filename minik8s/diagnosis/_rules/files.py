@@ -75,6 +75,7 @@ def sub_path(it: Container) -> Seen:
 @says("{is_bind:if}{user} may not bind a port below 1024 without NET_BIND_SERVICE")
 @says("the program lacks a privilege: it drops {dropped}", "the program lacks a privilege: it runs as {user}")
 @advises("{is_bind:if}Listen on a port from 1024, and point the Service's targetPort at it.")
+@advises("The node cannot grant it: {limit}.")
 @advises("Do without the call; or, if the program is meant to make it, add the one capability that it needs.")
 def privilege(it: Container) -> Seen:
     """The program binds a low port, or makes a call that needs a capability."""
@@ -83,9 +84,12 @@ def privilege(it: Container) -> Seen:
     has_bind_above = line and not logs.last_path(line) and it.line(r"\.bind\(")
     is_bind = bool(re.search(r"(?i)\b(bind|listen)", line) or has_bind_above) and not names_socket_file
     if is_bind or "not permitted" in line.lower():
-        dropped = ((it.spec.get("securityContext") or {}).get("capabilities") or {}).get("drop")
+        capabilities = (it.spec.get("securityContext") or {}).get("capabilities") or {}
+        dropped = capabilities.get("drop")
+        warnings = it.facts.warnings(it.obj) if capabilities.get("add") else []
+        limits = [event.get("message") for event in warnings if event.get("reason") == "CapabilitiesNotEffective"]
         field = "ports" if is_bind else "securityContext.capabilities"
-        yield seen(field=field, is_bind=is_bind, user=_user(it), dropped=dropped, log=[line])
+        yield seen(field=field, is_bind=is_bind, user=_user(it), dropped=dropped, limit=limits[:1], log=[line])
 
 
 @refinement()

@@ -36,15 +36,18 @@ assert images([f"--store={home}/nodes/.images", "load", home + "/image.tar"]) ==
 async def main():
     runtime, _ = connect("native://", node_name="n", root_dir=root, pod_cidr="10.97.0.0/24")
     await runtime.start()
-    said, pids = {}, []
+    said, pids, sandboxes = {}, [], {}
     for name, case in cases.items():
         network = NamespaceMode(case.get("network", "POD"))
-        pod = PodSandboxConfig(PodSandboxMetadata(name, name, "d"), log_directory=home + "/logs", network=network)
+        shared = case.get("pod", name)
+        pod = PodSandboxConfig(PodSandboxMetadata(shared, shared, "d"), log_directory=home + "/logs", network=network,
+                               pid=NamespaceMode.POD if "pod" in case else NamespaceMode.CONTAINER)
+        sandboxes[shared] = sandboxes.get(shared) or await runtime.run_pod_sandbox(pod)
         config = ContainerConfig(ContainerMetadata(name), case.get("image", "server:1"), log_path=name,
                                  command=case.get("command", []), args=case.get("args", []),
                                  tty=case.get("tty", False), mounts=[Mount(path, home + "/image.tar") for path in case.get("mounts", [])],
                                  security=SecurityContext(**case.get("security", {})))
-        container = await runtime.create_container(await runtime.run_pod_sandbox(pod), config, pod)
+        container = await runtime.create_container(sandboxes[shared], config, pod)
         try:
             await runtime.start_container(container)
         except RuntimeServiceError:
@@ -123,9 +126,15 @@ def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
     assert said["left"] == [], "a server that dropped its privileges ends with its node"
 
 
+def in_one_pod(user, script, *capabilities):
+    security = {"run_as_user": user, "run_as_group": 3000, "add_capabilities": capabilities}
+    return {"pod": "shared", "command": ["sh", "-c", script], "security": security}
+
+
 def test_without_subordinate_ids_a_container_has_any_one_user(home):
     serve = "id -u; id -g; stat -c %u:%g /home/app; echo > /dev/stdout; echo serving; exec sleep 600"
     look = "id -u; id -g; grep CapEff /proc/self/status; ls /proc/1/root/home; ls /proc/self/fd"
+    inspect = "ls $(dirname $(grep -l 'sleep.60[1]' /proc/[0-9]*/cmdline))/root/home"
     restricted = {
         "run_as_user": 101,
         "no_new_privs": True,
@@ -148,8 +157,17 @@ def test_without_subordinate_ids_a_container_has_any_one_user(home):
         "other": {"command": ["chown", "5", "/data"], "security": {"run_as_user": 101}},
         "unrelated": {"command": ["sh", "-c", "stat -c %a /tmp; exit 1"]},
         "sys": {"command": SYS},
+        "main": in_one_pod(1000, "echo serving; exec sleep 601"),
+        "sidecar": in_one_pod(1000, f"{inspect}; echo serving; exec sleep 600") | {"exec": inspect},
+        "stranger": in_one_pod(1001, f"id -u; {inspect}"),
+        "mounter": in_one_pod(0, "id -g; busybox mount -t tmpfs tmpfs /tmp && echo mounted", "SYS_ADMIN"),
     }
     said = run(home, cases, subordinate_ids=False)
+    assert said["sidecar"]["log"] == ["app", "serving"]
+    assert said["sidecar"]["exec"] == ["app"]
+    assert said["stranger"]["log"][0] == "1001"
+    assert "app" not in said["stranger"]["log"]
+    assert said["mounter"]["log"] == ["0", "mounted"]
     assert said["server"]["log"] == ["101", "101", "101:101", "", "serving"]
     assert said["server"]["exec"] == ["101", "101", "CapEff:", "0000000000000000", "app", "0", "1", "2", "3"]
     assert said["root"]["exec"] == ["0", "1"]

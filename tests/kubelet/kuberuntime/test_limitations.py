@@ -28,3 +28,22 @@ def test_only_what_the_pod_asks_for_is_named(pod_fields, container_fields, reaso
     limited = NodeSettings("n", [], layout, features=FEW, grants_network_rights=False)
     assert [reason for reason, _ in limitations.met_by(pod, limited)] == reasons
     assert not list(limitations.met_by(pod, NodeSettings("n", [], layout)))
+
+
+@pytest.mark.parametrize(
+    ("ids", "added", "reasons"),
+    [
+        ({}, "NET_ADMIN", ["CapabilitiesNotEffective"]),
+        ({}, "CHOWN", []),
+        ({"runAsUser": 0}, "NET_ADMIN", ["GroupNotApplied"]),
+        ({"runAsUser": 0}, "NET_RAW", ["CapabilitiesNotEffective"]),
+        ({"runAsUser": 0, "runAsGroup": 0}, "NET_ADMIN", []),
+    ],
+)
+def test_what_one_user_cannot_have_is_named(ids, added, reasons):
+    container = {"name": "main", "securityContext": {**ids, "capabilities": {"add": [added]}}}
+    pod = {"spec": {"containers": [container], "securityContext": {"runAsUser": 1000, "runAsGroup": 3000}}}
+    layout = Layout("/node", on_disk=False)
+    limited = NodeSettings("n", [], layout, features=RuntimeFeatures(has_one_user=True))
+    assert [reason for reason, _ in limitations.met_by(pod, limited)] == reasons
+    assert not list(limitations.met_by(pod, NodeSettings("n", [], layout)))
