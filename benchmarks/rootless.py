@@ -1,6 +1,6 @@
 """Measures the network throughput of a plain user's pod, in and out, next to pasta.
 
-    python -m benchmarks.rootless [--seconds 2] [--rounds 5]
+    python -m benchmarks.rootless [--seconds 2] [--rounds 3]
 
 Run it as a plain user. It needs ``pasta`` (Debian's ``passt``) and a default route, which pasta copies. No traffic
 leaves the machine. The same program runs in the pod and under pasta, and their rounds alternate.
@@ -22,7 +22,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 from tests.ports import free_ports
 
-#: ``serve PORT`` answers TCP and UDP. ``send``, ``receive`` and ``echo``, with ``HOST PORT SECONDS``, print a rate.
+#: ``serve PORT`` answers TCP and UDP. The other modes, with ``HOST PORT SECONDS``, print a rate.
 _PEER = """
 import contextlib, socket, sys, threading, time
 
@@ -46,11 +46,20 @@ def serve(port):
     listener = socket.create_server(("", port))
     while True:
         with listener.accept()[0] as sock, contextlib.suppress(OSError):
-            step = sock.send if sock.recv(1) == b"r" else sock.recv_into
-            while step(block):
+            mode = sock.recv(1)
+            step = sock.send if mode == b"r" else sock.recv_into
+            while mode != b"c" and step(block):
                 pass
 
+def call(address):
+    with socket.socket() as sock:
+        sock.connect(address)
+        sock.send(b"c")
+        return not sock.recv(1)
+
 def measure(mode, address, seconds):
+    if mode == "connect":
+        return pump(lambda: call(address), seconds)
     with socket.socket(type=socket.SOCK_DGRAM if mode == "echo" else socket.SOCK_STREAM) as sock:
         sock.connect(address)
         if mode == "echo":
@@ -76,6 +85,8 @@ _ROWS = {
     "in, TCP upload (Gbit/s)": ("in", "send"),
     "in, TCP download (Gbit/s)": ("in", "receive"),
     "out, UDP round trips a second": ("out", "echo"),
+    "out, new connections a second": ("out", "connect"),
+    "in, new connections a second": ("in", "connect"),
 }
 
 
@@ -111,7 +122,7 @@ def _answers(port: int) -> bool:
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--seconds", type=float, default=2)
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
     if os.geteuid() == 0 or not shutil.which("pasta"):
         sys.exit("run this as a plain user, with pasta installed (sudo apt-get install passt)")

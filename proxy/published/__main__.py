@@ -18,21 +18,24 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse
 from minik8s.componentbase.health import HealthServer
+from minik8s.componentbase.net.listeners import handed_over
 from minik8s.componentbase.options import Logging, Serving
 from minik8s.componentbase.world import enter
 from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.published._connections import Connections
+from minik8s.proxy.published._handover import Handover
 from minik8s.proxy.published._splice import SplicingRelay
+from minik8s.proxy.published.network import Network
 from minik8s.proxy.relay import TcpRelay, UdpRelay
 
-if TYPE_CHECKING:
-    from minik8s.proxy.published._udp import UdpEgress
-
+#: By then the NodePorts have taken the listeners that they inherit.
+_INHERITANCE_SECONDS = 30.0
 _MAPPING = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\|[\d.]+:\d+)*)")
 
 #: A port mapping: the protocol, the host's address and port, and the targets to try in order.
@@ -89,45 +92,73 @@ class _FromFile(Balancer):
         return [replace(endpoint, ip=ip) for ip in self._addresses for endpoint in self._endpoints]
 
 
-def _relay(protocol: str, targets: Iterable[tuple[str, int]], backends_file: str = "") -> TcpRelay | UdpRelay:
+class _Running(Protocol):
+    async def stop(self) -> None: ...
+
+
+def _relay(
+    protocol: str, targets: Iterable[tuple[str, int]], backends_file: str = "", connections: Connections | None = None
+) -> TcpRelay | UdpRelay:
     balancer = _FromFile(backends_file) if backends_file else _InOrder(time.monotonic)
     balancer.update([Endpoint(*t, local=True, ready=True, serving=True, terminating=False) for t in targets], 0)
     if protocol == "udp":
         return UdpRelay(balancer)
-    return SplicingRelay(balancer) if hasattr(os, "splice") else TcpRelay(balancer)
+    return SplicingRelay(balancer, connections) if connections else TcpRelay(balancer)
 
 
 async def run(options: Options) -> None:
     """Relay the published ports until cancelled; for a rootless cluster also its NodePorts and outbound traffic."""
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))  # a range of ports takes a socket for each
-    relays: list[TcpRelay | UdpRelay | UdpEgress] = []
+    handover = Handover(handed_over())
+    connections = None
+    if hasattr(os, "splice"):
+        handover.open_mailbox()
+        connections = Connections(handover)
+    serving = asyncio.create_task(_serve(options, connections))
+    try:
+        await asyncio.shield(serving)
+    finally:
+        handover.is_stopping = True  # before the first listener closes
+        serving.cancel()
+        await asyncio.wait([serving])
+        if connections:
+            connections.close()
+        handover.close()
+
+
+async def _serve(options: Options, connections: Connections | None) -> None:
+    relays: list[_Running] = []
     server = HealthServer.from_options(options)
     listener = None
     if options.network:
         from minik8s.proxy.published import egress
-        from minik8s.proxy.published.network import Network
 
         network = Network(options.network)
         enter(network)
-        relays += await egress.start_egress(network, options.way_out)
+        relays += await egress.start_egress(network, options.way_out, connections)
         listener = await network.listen(socket.SOCK_STREAM, options.bind_address, options.secure_port)
     try:
         for protocol, address, port, targets in options.ways:
-            relay = _relay(protocol, targets, options.backends_file)
+            relay = _relay(protocol, targets, options.backends_file, connections)
             relays.append(relay)
             await relay.start(address, port)
         await server.start(listener)
-        await (_follow_services(options) if options.nodes else asyncio.get_running_loop().create_future())
+        loop = asyncio.get_running_loop()
+        if connections:
+            loop.call_later(_INHERITANCE_SECONDS if options.nodes else 0, connections.handover.discard_rest)
+        await (_follow_services(options, connections) if options.nodes else loop.create_future())
     finally:
         await asyncio.gather(server.stop(), *(relay.stop() for relay in relays))
 
 
-async def _follow_services(options: Options) -> None:
+async def _follow_services(options: Options, connections: Connections | None) -> None:
     from minik8s.proxy.published import nodeports
 
-    nodes = options.nodes.split("|")
-    await nodeports.publish(options.kubeconfig, lambda protocol, port: _relay(protocol, [(ip, port) for ip in nodes]))
+    def to_node_port(protocol: str, port: int) -> TcpRelay | UdpRelay:
+        return _relay(protocol, [(ip, port) for ip in options.nodes.split("|")], connections=connections)
+
+    await nodeports.publish(options.kubeconfig, to_node_port)
 
 
 def main(argv: Sequence[str] | None = None) -> int:

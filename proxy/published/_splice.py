@@ -1,161 +1,140 @@
-"""Relays TCP with splice(2), which passes bulk data between two sockets without copying it."""
+"""Relays the TCP connections of a published port to the first endpoint that answers."""
 
 import asyncio
-import contextlib
-import fcntl
+import errno
 import functools
+import logging
 import os
 import select
 import socket
-import struct
+from dataclasses import dataclass
 
-from minik8s.componentbase.net.relay import Connection, join
-from minik8s.proxy.published._poller import Poller
-from minik8s.proxy.relay import TcpRelay
+from minik8s.componentbase import wait
+from minik8s.proxy.balancer import Balancer
+from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.published._connections import Connections, prepare, was_connected
+from minik8s.proxy.published._listener import Listener
+from minik8s.proxy.published.network import Network
+from minik8s.proxy.relay import Address, TcpRelay
 
-#: A read of this size starts splicing. Less is faster to copy.
-_BULK_BYTES = 1 << 14
-_SPLICE_BYTES = 1 << 20
-#: How many reads one connection gets before the others have their turn.
-_BATCH = 8
-#: How long the data that preceded a failure, which may explain it, delays the reset.
-_LAST_WORDS_SECONDS = 1.0
+log = logging.getLogger(__name__)
+
+#: How long an endpoint may take to answer while there is another to try.
+_CONNECT_SECONDS = 2.0
+#: Sockets of another namespace are made in batches, because the way to its thread costs more than a connection.
+_SPARE_SOCKETS = 16
+_SPARE_SECONDS = 1.0
+_STOP_SECONDS = 1.0
 _POLL_SECONDS = 0.005
 
 
-@functools.cache
-def _pipe() -> tuple[int, int]:
-    """Return the pipe that all connections share. It is empty between two calls of :meth:`_Direction.step`."""
-    reading, writing = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-    with contextlib.suppress(PermissionError):  # beyond the user's limits, it keeps its default size
-        fcntl.fcntl(writing, fcntl.F_SETPIPE_SZ, _SPLICE_BYTES)
-    return reading, writing
+@dataclass(slots=True, eq=False)
+class _Dial:
+    """A client that waits for the first of ``endpoints``, to which ``server`` is connecting."""
 
-
-class _Direction:
-    """One direction of a connection. ``unsent`` was read from ``source``, and waits for room in ``sink``."""
-
-    def __init__(self, source: socket.socket, sink: socket.socket, unsent: bytes) -> None:
-        self.source = source
-        self.sink = sink
-        self.unsent = memoryview(unsent)
-        self.has_ended = False
-        self._is_bulk = False
-
-    def step(self) -> None:
-        """Move some data, or notice its end. Raises BlockingIOError if that must wait, or OSError."""
-        if self.unsent:
-            self.unsent = self.unsent[self.sink.send(self.unsent) :] or memoryview(b"")  # which frees the buffer
-        elif self._is_bulk:
-            self._is_bulk = self._splice() >= _BULK_BYTES
-        else:  # only this tells the end: splice also stops at urgent data
-            self.unsent = memoryview(self.source.recv(_BULK_BYTES))
-            self._is_bulk = len(self.unsent) == _BULK_BYTES
-            self.has_ended = not self.unsent
-
-    def _splice(self) -> int:
-        reading, writing = _pipe()
-        received = 0
-        sent = 0
-        try:
-            with contextlib.suppress(BlockingIOError):
-                received = os.splice(self.source.fileno(), writing, _SPLICE_BYTES)
-                sent = os.splice(reading, self.sink.fileno(), received)
-        finally:
-            if sent < received:
-                self.unsent = memoryview(os.read(reading, received - sent))
-        return received
-
-
-class _Pump:
-    """Moves data in both directions. ``finished`` is set when both have ended, or one is broken."""
-
-    def __init__(self, *directions: _Direction) -> None:
-        self.directions = directions
-        self.is_broken = False
-        self.finished = asyncio.Event()
-        self.next_turn: asyncio.Handle | None = None
-
-    def cancel_next_turn(self) -> None:
-        if self.next_turn is not None:
-            self.next_turn.cancel()
-
-    def run(self) -> None:
-        self.cancel_next_turn()
-        has_more = [self._advance(direction) for direction in self.directions]
-        self.next_turn = asyncio.get_running_loop().call_soon(self.run) if any(has_more) else None
-        if self.is_broken or all(direction.has_ended for direction in self.directions):
-            self.finished.set()
-
-    def _advance(self, direction: _Direction) -> bool:
-        """Take a turn, and return whether the direction can go on without waiting."""
-        try:
-            for _ in range(_BATCH):
-                if direction.has_ended:
-                    return False
-                direction.step()
-                # A socket whose reset a write has reported reads as if it had ended.
-                if direction.has_ended and not self.is_broken:
-                    with contextlib.suppress(OSError):  # the other end has closed altogether
-                        direction.sink.shutdown(socket.SHUT_WR)
-        except BlockingIOError:
-            return False
-        except OSError:
-            direction.has_ended = True
-            self.is_broken = True
-        return not direction.has_ended
-
-    async def pass_last_words(self) -> None:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_LAST_WORDS_SECONDS):
-                while self.next_turn or any(each.unsent and not each.has_ended for each in self.directions):
-                    await asyncio.sleep(_POLL_SECONDS)
-                await asyncio.sleep(_POLL_SECONDS)  # for the kernel to send them
-
-
-def _reset_on_close(sock: socket.socket, enabled: bool) -> None:
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", enabled, 0))
-
-
-async def _detach(connection: Connection, stack: contextlib.ExitStack) -> tuple[socket.socket, bytes]:
-    """Take a connection from its transport, and return its socket and what was already read. This never suspends."""
-    reader, writer = connection
-    sock = stack.enter_context(socket.socket(fileno=os.dup(writer.get_extra_info("socket").fileno())))
-    sock.setblocking(False)
-    _reset_on_close(sock, True)
-    reader.feed_eof()
-    received = await reader.read(1 << 30)  # all of its buffer
-    writer.transport.abort()
-    return sock, received
+    client: socket.socket
+    client_ip: str
+    endpoints: list[Endpoint]
+    server: socket.socket
+    timeout: asyncio.TimerHandle | None = None
 
 
 class SplicingRelay(TcpRelay):
-    """A faster :class:`TcpRelay` for Linux. It too passes half-closes and resets on."""
+    """A faster :class:`TcpRelay` for Linux. Its connections go into ``connections``, or else end when it stops."""
+
+    def __init__(self, balancer: Balancer, connections: Connections | None = None) -> None:
+        super().__init__(balancer)
+        self._shared = connections
+        self._listener: Listener | None = None
+        self._dials: set[_Dial] = set()
+        #: By address family.
+        self._spares: dict[int, list[socket.socket]] = {}
+        self._expiry: asyncio.TimerHandle | None = None
 
     @functools.cached_property
-    def _poller(self) -> Poller:
-        return Poller()
+    def _table(self) -> Connections:
+        return self._shared or Connections()
+
+    async def start(self, host: str, port: int) -> None:
+        inherited = self._shared and self._shared.handover.take_socket(_handover_name(host, port))
+        await self.start_on(inherited or socket.create_server((host, port)))
+
+    async def start_on(self, listener: socket.socket) -> None:
+        self._listener = Listener(_handover_name(*listener.getsockname()[:2]), listener, self._table, self._on_client)
 
     async def stop(self) -> None:
-        await super().stop()
-        self._poller.close()
+        if self._listener:
+            self._listener.close()
+            self._listener = None
+        await wait.until_async(lambda: not self._dials, _STOP_SECONDS, _POLL_SECONDS)
+        for dial in list(self._dials):
+            dial.endpoints = dial.endpoints[:1]
+            self._on_dialled(dial, errno.ECANCELED)
+        self._close_spares()
+        if not self._shared:
+            self._table.close()
 
-    async def _join(self, client: Connection, backend: Connection) -> None:
-        if client[1].is_closing() or backend[1].is_closing():  # its socket is gone, but its last data is not
-            await join(client, backend)
+    def _on_client(self, client: socket.socket, address: Address) -> None:
+        self._dial(client, address[0], self._balancer.choices(address[0]))
+
+    def _dial(self, client: socket.socket, client_ip: str, endpoints: list[Endpoint]) -> None:
+        if not endpoints:
+            client.close()  # the reset stands in for a refusal
             return
-        with contextlib.ExitStack() as stack:
-            stack.callback(backend[1].transport.abort)
-            one, request = await _detach(client, stack)
-            other, response = await _detach(backend, stack)
-            pump = _Pump(_Direction(one, other, request), _Direction(other, one, response))
-            stack.callback(pump.cancel_next_turn)
-            for sock in (one, other):
-                self._poller.add(sock, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET, pump.run)
-                stack.callback(self._poller.remove, sock)
-            await pump.finished.wait()
-            if pump.is_broken:
-                await pump.pass_last_words()
-            else:
-                _reset_on_close(one, False)
-                _reset_on_close(other, False)
+        endpoint = endpoints[0]
+        try:
+            server = self._new_socket(socket.AF_INET6 if ":" in endpoint.ip else socket.AF_INET)
+        except OSError as error:
+            log.warning("cannot connect to %s: %s", endpoint.address, error)
+            client.close()
+            return
+        dial = _Dial(client, client_ip, endpoints, server)
+        self._dials.add(dial)
+        prepare(server)
+        result = server.connect_ex((endpoint.ip, endpoint.port))
+        if result != errno.EINPROGRESS:
+            self._on_dialled(dial, result)
+            return
+        self._table.poller.watch(server, select.EPOLLOUT, functools.partial(self._on_events, dial))
+        if len(endpoints) > 1:
+            loop = asyncio.get_running_loop()
+            dial.timeout = loop.call_later(_CONNECT_SECONDS, self._on_dialled, dial, errno.ETIMEDOUT)
+
+    def _new_socket(self, family: int) -> socket.socket:
+        create = functools.partial(socket.socket, family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        if not isinstance(self._world, Network):
+            return create()
+        spares = self._spares.setdefault(family, [])
+        if not spares:
+            self._world.call_blocking(lambda: spares.extend(create() for _ in range(_SPARE_SOCKETS)))
+            self._expiry = self._expiry or asyncio.get_running_loop().call_later(_SPARE_SECONDS, self._close_spares)
+        return spares.pop()
+
+    def _close_spares(self) -> None:
+        if self._expiry:
+            self._expiry.cancel()
+        self._expiry = None
+        for spares in self._spares.values():
+            while spares:
+                spares.pop().close()
+
+    def _on_events(self, dial: _Dial, _: int) -> None:
+        self._on_dialled(dial, dial.server.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
+
+    def _on_dialled(self, dial: _Dial, error: int) -> None:
+        self._dials.remove(dial)
+        if dial.timeout:
+            dial.timeout.cancel()
+        endpoint, *others = dial.endpoints
+        if was_connected(error):
+            self._balancer.used(dial.client_ip, endpoint)
+            self._table.join(dial.client, dial.server, error)
+            return
+        log.info("%s does not answer: %s", endpoint.address, os.strerror(error))
+        self._table.poller.remove(dial.server)
+        dial.server.close()
+        self._dial(dial.client, dial.client_ip, others)
+
+
+def _handover_name(host: str, port: int) -> str:
+    return f"listener on {host}:{port}"

@@ -6,7 +6,7 @@ destinations can reply. A redirected datagram no longer says where it was going,
 
 import asyncio
 import contextlib
-import errno
+import functools
 import logging
 import resource
 import select
@@ -18,11 +18,15 @@ from dataclasses import dataclass, field
 from minik8s.componentbase.linux.conntrack import Conntrack
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.proxy.published._destinations import machine_address, may_reach
+from minik8s.proxy.published._handover import Handover
+from minik8s.proxy.published._packets import IP_PKTINFO, PKTINFO, IcmpSender, sent_from
 from minik8s.proxy.published._poller import Poller
 from minik8s.proxy.relay import Address
 
 log = logging.getLogger(__name__)
 
+HANDOVER_NAME = "outbound UDP listener"
+_MAPPING_NAME = "UDP mapping"
 #: Longer than conntrack keeps an idle flow.
 _IDLE_SECONDS = 180.0
 #: Far shorter than that: once conntrack has forgotten a flow, another one can look the same.
@@ -30,19 +34,14 @@ _CACHE_SECONDS = 1.0
 _MAX_MAPPINGS = 4096
 _MAX_DESTINATIONS = 4096
 _MAX_DATAGRAM = 1 << 16
-#: How many datagrams one socket delivers before the others get their turn.
-_BATCH = 64
 #: Room for bursts. The kernel grants at most ``net.core.rmem_max``.
 _RECEIVE_BUFFER = 4 << 20
 _DNS_PORT = 53
 
-_IP_PKTINFO = 8
 _IP_RECVERR = 11
-#: ``struct in_pktinfo``: the interface, the local address, and the header's destination.
-_PKTINFO = struct.Struct("=i4s4s")
 _ANCILLARY_BYTES = 64
-_ICMP_UNREACHABLE = 3
-_ICMP_CODES = {errno.ENETUNREACH: 0, errno.EHOSTUNREACH: 1, errno.ECONNREFUSED: 3}
+#: What follows the ports in the header of an empty datagram: its length, and no checksum.
+_EMPTY_DATAGRAM = struct.pack("!H2x", 8)
 
 #: A redirected flow, as the listener sees it: the client, and the relay's own address.
 _Flow = tuple[Address, Address]
@@ -61,99 +60,123 @@ class _Mapping:
     #: Datagrams sent, minus DNS responses.
     unanswered: int = 0
     flows: dict[Address, _Flow] = field(default_factory=dict)
+    is_closed: bool = False
+
+
+#: A flow's mapping, and its destination as the machine knows it.
+_Route = tuple[_Mapping, Address]
 
 
 class UdpEgress:
-    """Relays the datagrams that are redirected to ``listener``, until it is stopped.
+    """Relays the datagrams that are redirected to ``listener``, until it is closed.
 
-    The listener, the raw socket ``icmp`` and ``conntrack`` belong to the cluster's network namespace.
+    The listener, ``icmp`` and ``conntrack`` belong to the cluster's network namespace. Each event reads one datagram,
+    since a read that finds nothing costs more than the next event does.
     """
 
-    def __init__(self, listener: socket.socket, icmp: socket.socket, conntrack: Conntrack) -> None:
+    def __init__(
+        self, listener: socket.socket, icmp: IcmpSender, conntrack: Conntrack, poller: Poller, handover: Handover
+    ) -> None:
         self._listener = listener
         self._port = listener.getsockname()[1]
         self._icmp = icmp
         self._conntrack = conntrack
+        self._poller = poller
+        self._handover = handover
         self._loop = asyncio.get_running_loop()
         #: In the order of eviction.
         self._mappings: OrderedDict[_Key, _Mapping] = OrderedDict()
         self._max_mappings = min(_MAX_MAPPINGS, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2)
-        #: The source and the destination of recent flows.
-        self._originals: dict[_Flow, tuple[Address, Address]] = {}
+        #: Where recent flows lead, by their client and ``in_pktinfo``.
+        self._routes: dict[tuple[Address, bytes], _Route] = {}
         self._forget_at = 0.0
         self._expiry: asyncio.TimerHandle | None = None
-        listener.setsockopt(socket.SOL_IP, _IP_PKTINFO, 1)
+        listener.setsockopt(socket.SOL_IP, IP_PKTINFO, 1)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
-        self._poller = Poller()
-        self._poller.add(listener, select.EPOLLIN, self._forward_requests)
+        poller.watch(listener, select.EPOLLIN, self._forward_request)
+        for (sock,), state in handover.take(_MAPPING_NAME):
+            flows = {tuple(peer): (tuple(client), tuple(relay)) for peer, (client, relay) in state["flows"]}
+            key = (tuple(state["source"]), bool(state["machine"]))
+            self._add(_Mapping(key, sock, state["machine"], self._loop.time(), state["unanswered"], flows))
 
-    async def stop(self) -> None:
+    def close(self) -> None:
         if self._expiry is not None:
             self._expiry.cancel()
         for mapping in list(self._mappings.values()):
+            state = {
+                "source": mapping.key[0],
+                "machine": mapping.machine,
+                "unanswered": mapping.unanswered,
+                "flows": list(mapping.flows.items()),
+            }
+            self._handover.leave(_MAPPING_NAME, [mapping.sock], state)
             self._close(mapping)
-        self._poller.close()
+        self._handover.leave(HANDOVER_NAME, [self._listener])
+        self._poller.remove(self._listener)
         self._listener.close()
-        self._icmp.close()
-        self._conntrack.close()
 
-    def _forward_requests(self) -> None:
-        if self._loop.time() >= self._forget_at:
-            self._originals.clear()
-            self._forget_at = self._loop.time() + _CACHE_SECONDS
-        for _ in range(_BATCH):
-            try:
-                data, ((_, _, pktinfo),), _, client = self._listener.recvmsg(_MAX_DATAGRAM, _ANCILLARY_BYTES)
-            except BlockingIOError:
+    def _forward_request(self, _: int) -> None:
+        try:
+            data, ((_, _, pktinfo),), _, client = self._listener.recvmsg(_MAX_DATAGRAM, _ANCILLARY_BYTES)
+        except BlockingIOError:
+            return
+        now = self._loop.time()
+        if now >= self._forget_at:
+            self._routes.clear()
+            self._forget_at = now + _CACHE_SECONDS
+        route = self._routes.get((client, pktinfo))
+        if route is None or route[0].is_closed:
+            route = self._find_route(client, pktinfo)
+            if route is None:
                 return
-            flow = (client, (socket.inet_ntoa(_PKTINFO.unpack(pktinfo)[2]), self._port))
+        mapping, destination = route
+        try:
+            mapping.sock.sendto(data, destination)
+        except OSError:  # it may be about an earlier datagram, to another destination
+            self._forward_errors(mapping)
             try:
-                self._forward_request(data, flow)
+                mapping.sock.sendto(data, destination)
             except OSError as error:
-                log.warning("datagram of %s dropped: %s", client[0], error)
+                self._report(error.errno, mapping.flows.get(destination))
+        mapping.unanswered += 1
+        mapping.used_at = now
+        self._mappings.move_to_end(mapping.key)
 
-    def _forward_request(self, data: bytes, flow: _Flow) -> None:
-        if flow not in self._originals:
+    def _find_route(self, client: Address, pktinfo: bytes) -> _Route | None:
+        """Ask conntrack where a flow leads, and give it a mapping. Returns None if its datagrams are to be dropped."""
+        flow = (client, (socket.inet_ntoa(PKTINFO.unpack(pktinfo)[2]), self._port))
+        try:
             source, destination = self._conntrack.original_udp_addresses(*flow)
             is_to_relay = destination == flow[1]
             if is_to_relay or not may_reach(source[0], destination[0]):
-                return
-            self._originals[flow] = (source, destination)
-        source, destination = self._originals[flow]
-        key = (source, destination[0] == ROOTLESS_HOST_ADDRESS)
-        mapping = self._mappings.get(key) or self._open(key)
+                return None
+            key = (source, destination[0] == ROOTLESS_HOST_ADDRESS)
+            mapping = self._mappings.get(key) or self._open(key)
+        except OSError as error:
+            log.warning("datagram of %s dropped: %s", client[0], error)
+            return None
         destination = (mapping.machine or destination[0], destination[1])
         mapping.flows.pop(destination, None)
         mapping.flows[destination] = flow
         if len(mapping.flows) > _MAX_DESTINATIONS:
             del mapping.flows[next(iter(mapping.flows))]
-        self._touch(mapping)
-        mapping.unanswered += 1
-        try:
-            try:
-                mapping.sock.sendto(data, destination)
-            except OSError:  # it may be about an earlier datagram, to another destination
-                self._forward_errors(mapping)
-                mapping.sock.sendto(data, destination)
-        except OSError as error:
-            self._report(error.errno, flow)
+        self._routes[client, pktinfo] = (mapping, destination)
+        return mapping, destination
 
-    def _forward_replies(self, mapping: _Mapping) -> None:
-        self._touch(mapping)
-        for count in range(_BATCH):
-            try:
-                data, sender = mapping.sock.recvfrom(_MAX_DATAGRAM)
-            except OSError as error:
-                if not count or not isinstance(error, BlockingIOError):
-                    self._forward_errors(mapping)
-                break
-            if sender in mapping.flows:
-                client, relay = mapping.flows[sender]
+    def _forward_reply(self, mapping: _Mapping, events: int) -> None:
+        try:
+            data, sender = mapping.sock.recvfrom(_MAX_DATAGRAM)
+            if flow := mapping.flows.get(sender):
                 mapping.unanswered -= sender[1] == _DNS_PORT
-                with contextlib.suppress(OSError):  # a router drops what it cannot deliver
-                    self._listener.sendmsg([data], _sent_from(relay[0]), 0, client)
-        if not mapping.unanswered:  # resolvers take a new port for each query, and must not displace other flows
-            self._mappings.move_to_end(mapping.key, last=False)
+                client, relay = flow
+                self._listener.sendmsg([data], sent_from(relay[0]), 0, client)
+        except OSError:  # an error is in the queue; and a router drops what it cannot deliver
+            events |= select.EPOLLERR
+        if events & select.EPOLLERR:
+            self._forward_errors(mapping)
+        mapping.used_at = self._loop.time()
+        # Resolvers take a new port for each query, and must not displace other flows.
+        self._mappings.move_to_end(mapping.key, last=bool(mapping.unanswered))
 
     def _forward_errors(self, mapping: _Mapping) -> None:
         with contextlib.suppress(BlockingIOError):
@@ -166,10 +189,8 @@ class UdpEgress:
 
     def _report(self, number: int | None, flow: _Flow | None) -> None:
         """Tell the client that its destination is unreachable, so that a resolver tries the next server at once."""
-        if flow is not None and number in _ICMP_CODES:
-            client, relay = flow
-            with contextlib.suppress(OSError):
-                self._icmp.sendmsg([_unreachable(_ICMP_CODES[number], client, relay)], _sent_from(relay[0]), 0, client)
+        if flow is not None:
+            self._icmp.report(number, socket.IPPROTO_UDP, *flow, _EMPTY_DATAGRAM)
 
     def _open(self, key: _Key) -> _Mapping:
         if len(self._mappings) >= self._max_mappings:
@@ -181,18 +202,17 @@ class UdpEgress:
             sock.setsockopt(socket.SOL_IP, _IP_RECVERR, 1)
             sock.bind((machine, 0))
             on_failure.pop_all()
-        mapping = _Mapping(key, sock, machine)
-        self._mappings[key] = mapping
-        self._poller.add(sock, select.EPOLLIN, lambda: self._forward_replies(mapping))
+        return self._add(_Mapping(key, sock, machine))
+
+    def _add(self, mapping: _Mapping) -> _Mapping:
+        self._mappings[mapping.key] = mapping
+        self._poller.watch(mapping.sock, select.EPOLLIN, functools.partial(self._forward_reply, mapping))
         self._expiry = self._expiry or self._loop.call_later(_IDLE_SECONDS, self._close_idle)
         return mapping
 
-    def _touch(self, mapping: _Mapping) -> None:
-        mapping.used_at = self._loop.time()
-        self._mappings.move_to_end(mapping.key)
-
     def _close(self, mapping: _Mapping) -> None:
         del self._mappings[mapping.key]
+        mapping.is_closed = True
         self._poller.remove(mapping.sock)
         mapping.sock.close()
 
@@ -201,22 +221,3 @@ class UdpEgress:
             if self._loop.time() - mapping.used_at >= _IDLE_SECONDS:
                 self._close(mapping)
         self._expiry = self._loop.call_later(_IDLE_SECONDS, self._close_idle) if self._mappings else None
-
-
-def _sent_from(address: str) -> list[tuple[int, int, bytes]]:
-    """Return the ancillary data that sets a packet's source, by which conntrack recognizes a reply."""
-    return [(socket.SOL_IP, _IP_PKTINFO, _PKTINFO.pack(0, socket.inet_aton(address), bytes(4)))]
-
-
-def _unreachable(code: int, source: Address, destination: Address) -> bytes:
-    """Return an ICMP "destination unreachable" message (RFC 792) about an empty datagram."""
-    addresses = socket.inet_aton(source[0]) + socket.inet_aton(destination[0])
-    ip_header = _with_checksum(struct.pack("!BxH4xBB2x", 0x45, 28, 64, socket.IPPROTO_UDP) + addresses, 10)
-    udp_header = struct.pack("!HHH2x", source[1], destination[1], 8)
-    return _with_checksum(struct.pack("!BB6x", _ICMP_UNREACHABLE, code) + ip_header + udp_header, 2)
-
-
-def _with_checksum(packet: bytes, offset: int) -> bytes:
-    """Put the Internet checksum at ``offset``. The one's complement sum of 16-bit words is the value modulo 65535."""
-    checksum = -int.from_bytes(packet) % 0xFFFF
-    return packet[:offset] + checksum.to_bytes(2) + packet[offset + 2 :]

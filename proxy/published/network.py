@@ -27,6 +27,10 @@ class Network(World):
         """Call ``function`` in the namespace. Sockets that it opens stay there."""
         return await asyncio.get_running_loop().run_in_executor(self._executor, function)
 
+    def call_blocking(self, function: Callable[[], T]) -> T:
+        """Like :meth:`call`, for a ``function`` that returns sooner than the event loop could take a turn."""
+        return self._executor.submit(function).result()
+
     async def _socket(self, kind: int, host: str) -> socket.socket:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         return await self.call(lambda: socket.socket(family, kind | socket.SOCK_NONBLOCK))

@@ -1,14 +1,16 @@
-"""Outbound UDP of a rootless cluster. Machine, cluster and node are network namespaces of the test's own.
+"""Outbound traffic of a rootless cluster. Machine, cluster and node are network namespaces of the test's own.
 
 node 10.64.0.11 ── host 10.64.0.1 ── the relay ── machine, which has the "outside" addresses on its loopback
 """
 
 import asyncio
 import contextlib
+import errno
 import os
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 import uvloop
@@ -17,7 +19,7 @@ from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
-from minik8s.proxy.published import _udp, egress
+from minik8s.proxy.published import _filters, _keepalive, _udp, egress
 from minik8s.proxy.published.network import Network
 from tests.waiting import eventually
 
@@ -57,8 +59,8 @@ def relaying():
 
 
 @pytest.fixture(params=["iptables", "nftables"])
-def udp(request, monkeypatch):
-    """Start the relay, and yield a function that binds a UDP socket in a namespace."""
+def bind(request, monkeypatch):
+    """Start the relay, and yield a function that binds a socket in a namespace."""
     monkeypatch.setattr(_udp, "_MAX_MAPPINGS", MAX_MAPPINGS)
     monkeypatch.setattr(rootless, "HOST_PATH", str(path(HOST)))
     monkeypatch.setattr(network, "has_iptables", lambda: request.param == "iptables")
@@ -75,14 +77,75 @@ def udp(request, monkeypatch):
         ip(NODE, "addr add 10.64.0.11/24 dev eth0", "link set eth0 up", "route add default via 10.64.0.1")
         stack.enter_context(relaying())
 
-        def bind(namespace, address="", port=0):
+        def bind(kind, namespace, address="", port=0):
             with netns.entered(str(path(namespace))):
-                sock = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+                sock = stack.enter_context(socket.socket(type=kind))
             sock.bind((address, port))
             sock.settimeout(60)
             return sock
 
         yield bind
+
+
+@pytest.fixture
+def udp(bind):
+    return partial(bind, socket.SOCK_DGRAM)
+
+
+@pytest.fixture
+def tcp(bind):
+    return partial(bind, socket.SOCK_STREAM)
+
+
+def connect(client, listener, destination=None):
+    """Return the server's end of a new connection, after a byte has passed."""
+    listener.listen()
+    client.connect(destination or listener.getsockname())
+    server, _ = listener.accept()
+    server.sendall(b"!")
+    assert client.recv(1) == b"!"
+    return server
+
+
+def test_connecting_ends_as_it_does_on_the_machine(tcp):
+    for namespace in (NODE, HOST):
+        assert tcp(namespace).connect_ex((FIRST, 5432)) == errno.ECONNREFUSED
+        assert tcp(namespace).connect_ex((UNROUTED, 5432)) == errno.ENETUNREACH
+        connect(tcp(namespace), tcp(MACHINE, FIRST)).close()
+
+
+def test_only_the_control_plane_connects_to_the_machines_loopback(tcp):
+    private = tcp(MACHINE, "127.0.0.1", 5432)
+    connect(tcp(HOST), private).close()
+    assert tcp(HOST).connect_ex(("127.0.0.1", 5433)) == errno.ECONNREFUSED
+    assert tcp(NODE).connect_ex((ROOTLESS_HOST_ADDRESS, 5432)) == errno.ECONNREFUSED
+    assert tcp(NODE).connect_ex(("10.64.0.1", rootless.EGRESS_PORT)) == errno.ECONNREFUSED
+    connect(tcp(NODE), tcp(MACHINE, "", 8000), (ROOTLESS_HOST_ADDRESS, 8000)).close()
+
+
+def test_one_port_has_a_connection_to_each_of_several_servers(tcp):
+    client = tcp(NODE, "10.64.0.11", 40000)
+    first = connect(client, tcp(MACHINE, FIRST, 80))
+    with first, netns.entered(str(path(NODE))), socket.socket() as second:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        second.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        second.bind(client.getsockname())
+        second.settimeout(60)
+        connect(second, tcp(MACHINE, SECOND, 80)).close()
+        first.sendall(b"first")
+        assert client.recv(100) == b"first"
+
+
+def test_keepalive_notices_a_dead_peer(tcp, monkeypatch):
+    monkeypatch.setattr(_keepalive, "CHECK_SECONDS", 0.1)
+    client = tcp(NODE)
+    with connect(client, tcp(MACHINE, FIRST)) as server:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT):
+            client.setsockopt(socket.IPPROTO_TCP, option, 1)
+        _filters.mute(server)
+        with pytest.raises(OSError, match="Connection timed out"):
+            client.recv(1)
 
 
 def exchange(client, server, data=b"request", destination=None):

@@ -13,7 +13,10 @@ import pytest
 import uvloop
 
 from minik8s.proxy import relay
+from minik8s.proxy.published._connections import Connections, prepare
+from minik8s.proxy.published._handover import Handover
 from minik8s.proxy.published._splice import SplicingRelay
+from tests.waiting import eventually_async
 
 splices = pytest.mark.linux
 DATA = os.urandom(12 << 20)
@@ -110,6 +113,41 @@ def test_a_reset_during_an_upload_does_not_look_like_an_end(connect):
     reset(server)
     with pytest.raises(ConnectionResetError):
         client.recv(100)
+
+
+@splices
+@pytest.mark.parametrize("has_successor", [True, False])
+async def test_a_stopping_relay_hands_its_connections_over_or_resets_them(has_successor):
+    with contextlib.ExitStack() as stack, socket.create_server(("127.0.0.1", 0)) as listener:
+        handover = Handover()
+        handover.open_mailbox()
+        mailbox = [end.dup() for end in handover._mailbox if has_successor]
+        connections = Connections(handover)
+        programs = []
+        relayed = []
+        for _ in range(2):
+            programs.append(stack.enter_context(socket.create_connection(listener.getsockname(), timeout=60)))
+            relayed.append(listener.accept()[0])
+            relayed[-1].setblocking(False)
+            prepare(relayed[-1])
+        connections.join(*relayed)
+        client, server = programs
+        sending = asyncio.create_task(asyncio.to_thread(send, client, DATA))
+        [connection] = connections.open
+        await eventually_async(lambda: connection.ends[0].unsent, "the relay holds data")
+
+        handover.is_stopping = True
+        connections.close()
+        handover.close()
+        stack.callback(Connections(Handover(mailbox)).close)
+
+        if has_successor:
+            assert hash(await asyncio.to_thread(read, server)) == hash(DATA)
+            await sending
+        else:
+            with pytest.raises(ConnectionResetError):
+                await asyncio.to_thread(read, server)
+            await asyncio.gather(sending, return_exceptions=True)
 
 
 def test_a_new_udp_client_displaces_the_one_that_is_silent_for_longest(monkeypatch):

@@ -1,14 +1,17 @@
 """Passes open listening sockets to a starting component, by systemd's socket activation protocol (sd_listen_fds(3)).
 
 A socket is either bound in another network namespace or inherited from the process being replaced. An inherited
-socket never closes, so clients that connect during the handover wait instead of being refused.
+socket never closes, so clients that connect during the handover wait instead of being refused. The relay inherits only
+its mailbox, through which its predecessor sends connections too (``proxy/published/_handover.py``).
 """
 
 import fcntl
 import os
 import socket
 import sys
+from collections.abc import Callable
 
+from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import syscalls
 from minik8s.componentbase.net.connection import listen
 
@@ -17,6 +20,7 @@ ABOVE = 100
 _FIRST_DESCRIPTOR = 3
 #: Components that accept passed sockets. All others open their own.
 _SOCKET_ACTIVATED = ("minik8s.apiserver", "minik8s.componentbase.loadbalancer")
+_RELAY = "minik8s.proxy.published"
 
 
 def hand_over(module: str, address: str, predecessor: int) -> None:
@@ -24,7 +28,11 @@ def hand_over(module: str, address: str, predecessor: int) -> None:
 
     Call in the forked child, after closing all other descriptors.
     """
-    count = inherit(predecessor) if predecessor and module in _SOCKET_ACTIVATED else 0
+    count = 0
+    if predecessor and module in _SOCKET_ACTIVATED:
+        count = inherit(predecessor)
+    elif predecessor and module == _RELAY and system.LINUX:
+        count = _copy_sockets(predecessor, _is_mailbox)
     if not count and address:
         host, _, port = address.rpartition(":")
         descriptor = listen(host, int(port)).detach()
@@ -39,6 +47,10 @@ def inherit(pid: int) -> int:
 
     Returns 0 if the kernel denies access; the port is then briefly closed during the handover.
     """
+    return _copy_sockets(pid, _listens)
+
+
+def _copy_sockets(pid: int, is_wanted: Callable[[socket.socket], bool]) -> int:
     try:
         descriptors = sorted(map(int, os.listdir(f"/proc/{pid}/fd")))
         pidfd = syscalls.pidfd_open(pid)
@@ -54,7 +66,7 @@ def inherit(pid: int) -> int:
             copy = syscalls.pidfd_getfd(moved_pidfd, descriptor)
         except OSError:
             continue
-        if _listens(copy):
+        if _is_socket(copy, is_wanted):
             count += 1
         else:
             os.close(copy)
@@ -64,13 +76,21 @@ def inherit(pid: int) -> int:
     return count
 
 
-def _listens(descriptor: int) -> bool:
+def _is_socket(descriptor: int, is_wanted: Callable[[socket.socket], bool]) -> bool:
     try:
         sock = socket.socket(fileno=descriptor)
     except OSError:
         return False  # not a socket
     try:
-        is_tcp = sock.family in (socket.AF_INET, socket.AF_INET6) and sock.type == socket.SOCK_STREAM
-        return is_tcp and bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+        return is_wanted(sock)
     finally:
         sock.detach()
+
+
+def _listens(sock: socket.socket) -> bool:
+    is_tcp = sock.family in (socket.AF_INET, socket.AF_INET6) and sock.type == socket.SOCK_STREAM
+    return is_tcp and bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+
+
+def _is_mailbox(sock: socket.socket) -> bool:
+    return sock.family == socket.AF_UNIX and sock.type == socket.SOCK_SEQPACKET

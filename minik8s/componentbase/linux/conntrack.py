@@ -1,4 +1,4 @@
-"""Reads and deletes the kernel's conntrack entries of UDP flows, for Services, hostPorts and rootless egress.
+"""Reads and deletes the kernel's conntrack entries, for Services, hostPorts and rootless egress.
 
 The netlink requests are encoded by hand. Layouts: linux/netfilter/nfnetlink_conntrack.h.
 """
@@ -75,13 +75,16 @@ class Conntrack:
         self._socket.close()
 
     def original_udp_addresses(self, client: _Address, server: _Address) -> tuple[_Address, _Address]:
+        return self.original_addresses(socket.IPPROTO_UDP, client, server)
+
+    def original_addresses(self, ip_protocol: int, client: _Address, server: _Address) -> tuple[_Address, _Address]:
         """Return the source and the destination that an IPv4 flow had before NAT, given those that the server sees.
 
         Raises FileNotFoundError if there is no such flow.
         """
         addresses = attribute(_CTA_IP_V4_SRC, socket.inet_aton(server[0]))
         addresses += attribute(_CTA_IP_V4_DST, socket.inet_aton(client[0]))
-        protocol = attribute(_CTA_PROTO_NUM, bytes([socket.IPPROTO_UDP]))
+        protocol = attribute(_CTA_PROTO_NUM, bytes([ip_protocol]))
         protocol += attribute(_CTA_PROTO_SRC_PORT, server[1].to_bytes(2))
         protocol += attribute(_CTA_PROTO_DST_PORT, client[1].to_bytes(2))
         reply = attribute(_CTA_TUPLE_IP | NESTED, addresses) + attribute(_CTA_TUPLE_PROTO | NESTED, protocol)

@@ -42,9 +42,11 @@ MOMENTS = {
 
 async def service(stack, backend, kind=TcpRelay):
     tcp = kind(Mock(choices=lambda _: [Mock(ip=backend.host, port=backend.port)]))
-    await tcp.start("127.0.0.1", 0)
+    listener = socket.create_server(("127.0.0.1", 0))
+    port = listener.getsockname()[1]
+    await tcp.start_on(listener)
     stack.push_async_callback(tcp.stop)
-    return port_of(stack, tcp._server)
+    return port
 
 
 async def published(stack, backend):
