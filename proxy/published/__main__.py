@@ -11,7 +11,6 @@ import asyncio
 import contextlib
 import os
 import re
-import resource
 import socket
 import sys
 import time
@@ -23,6 +22,7 @@ from typing import Protocol
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse
 from minik8s.componentbase.health import HealthServer
+from minik8s.componentbase.host import system
 from minik8s.componentbase.net.listeners import handed_over
 from minik8s.componentbase.options import Logging, Serving
 from minik8s.componentbase.world import enter
@@ -108,8 +108,7 @@ def _relay(
 
 async def run(options: Options) -> None:
     """Relay the published ports until cancelled; for a rootless cluster also its NodePorts and outbound traffic."""
-    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))  # a range of ports takes a socket for each
+    system.raise_open_file_limit()  # a range of ports takes a socket for each
     handover = Handover(handed_over())
     connections = None
     if hasattr(os, "splice"):

@@ -19,6 +19,8 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase.linux import syscalls
+
 log = logging.getLogger(__name__)
 
 #: ``SCM_MAX_FD``
@@ -83,7 +85,7 @@ class Handover:
                 end.close()
 
     def _send(self) -> None:
-        with open(os.memfd_create("handover"), "wb") as file:
+        with open(syscalls.memfd_create("handover"), "wb") as file:
             file.write(orjson.dumps(self._index))
             file.seek(0)
             descriptors = [file.fileno(), *self._unsent]
