@@ -67,7 +67,8 @@ def in_fresh_clone(measure: Callable[[Path, dict[str, str]], Times], revision: s
         subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, clone], check=True)
         subprocess.run(["git", "-C", clone, "checkout", "--quiet", revision], check=True)
         empty = {
-            name: f"{directory}/{name}" for name in ("XDG_CACHE_HOME", "PIP_CACHE_DIR", "UV_CACHE_DIR", "MK8S_HOME")
+            name: f"{directory}/{name}"
+            for name in ("XDG_CACHE_HOME", "XDG_DATA_HOME", "PIP_CACHE_DIR", "UV_CACHE_DIR", "MK8S_HOME")
         }
         return measure(clone, {**os.environ, **empty})
 

@@ -29,7 +29,7 @@ def aimed(result: _ResultT, session: Session) -> _ResultT:
 
     def aim(text: str) -> str:
         text = _THROUGH_API.sub(lambda _: shlex.join(["mk8s", *flags]) + " ", text)
-        return _LOCAL.sub(lambda match: _local_command(match[1], home), text) if home else text
+        return _LOCAL.sub(lambda match: local_command(match[1], home), text) if home else text
 
     # A federation member has a kubeconfig of its own.
     findings = tuple(each if each.cluster else replace(each, advice=aim(each.advice)) for each in result.findings)
@@ -53,7 +53,8 @@ def _api_flags(session: Session) -> list[str]:
     return [f"--{flag}={value}" for flag, value in given.items() if value]
 
 
-def _local_command(verb: str, home: Home) -> str:
+def local_command(verb: str, home: Home) -> str:
+    """Return a command of mk8s with what it needs to act on ``home``."""
     if home.path != Home(home.name).path:
         return f"MK8S_HOME={shlex.quote(str(home.path.parent))} mk8s {verb} --name {home.name}"
     try:

@@ -9,7 +9,7 @@ import asyncio
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
@@ -24,6 +24,8 @@ from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import WhyOptions
+
+_ResultT = TypeVar("_ResultT", bound=Diagnosis | Survey)
 
 #: With ``--exit-code``, for a finding. Lower codes mean that the question could not be answered.
 _EXIT_FINDING = 3
@@ -59,9 +61,20 @@ async def why(session: Session, options: WhyOptions) -> int:
         return await _diagnose_objects(session, options, stopped)
     else:
         result = await _survey(session, "" if options.all_namespaces else session.namespace, stopped)
-    result = _advice.aimed(result, session)
+    result = await _advised(result, session)
     print(pretty_json(result.to_json(), sort=False) if options.output else result.text())
     return _exit_code(options, [result])
+
+
+async def _advised(result: _ResultT, session: Session) -> _ResultT:
+    """Complete a result's advice with what only this machine knows."""
+    result = _advice.aimed(result, session)
+    about_disks = [each for each in result.findings if each.reason in ("DiskPressure", "DiskFull") and not each.cluster]
+    if not about_disks:
+        return result
+    from minik8s.cli.cmd import _diskadvice
+
+    return await _diskadvice.with_usage(result, about_disks, session)
 
 
 def _exit_code(options: WhyOptions, results: Sequence[Diagnosis | Survey]) -> int:
@@ -118,7 +131,7 @@ async def _diagnose_objects(session: Session, options: WhyOptions, stopped: comp
     is_type = len(options.words) == 1 and "/" not in options.words[0]
     results = []
     for number, item in enumerate(selected):
-        results.append(_advice.aimed(await diagnose(session.client, _with_type(item), stopped=stopped), session))
+        results.append(await _advised(await diagnose(session.client, _with_type(item), stopped=stopped), session))
         if not options.output:
             print(("\n" if number else "") + results[-1].text(), flush=True)
     if options.output:

@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Protocol, runtime_checkable
 
 from minik8s.apimachinery import v1
+from minik8s.componentbase.host import du
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import limits
 from minik8s.kubelet.criapi import NotFound, RuntimeService, RuntimeServiceError
-from minik8s.kubelet.stats import du
 
 log = logging.getLogger(__name__)
 

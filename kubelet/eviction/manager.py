@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.tolerations import matching
+from minik8s.componentbase.host import du
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
@@ -26,7 +27,6 @@ from minik8s.kubelet.node import machine
 from minik8s.kubelet.options import Options
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers
-from minik8s.kubelet.stats import du
 from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.thresholds import Observations, PressureTracker, Threshold
 

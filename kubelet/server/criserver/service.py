@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 import orjson
 from google.protobuf.message import DecodeError
 
+from minik8s.componentbase.host import du
 from minik8s.componentbase.process import first_failure
 from minik8s.etcd_raft.grpc.server import Server, ServerConnection, ServerStream, Unary
 from minik8s.etcd_raft.grpc.status import Code, RpcError
@@ -26,7 +27,6 @@ from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
 from minik8s.kubelet.server import streams
 from minik8s.kubelet.server.criserver import messages
 from minik8s.kubelet.server.criserver.streaming import StreamingServer
-from minik8s.kubelet.stats import du
 from minik8s.kubelet.streaming.remotecommand import StreamOptions
 
 _Listed = TypeVar("_Listed", criapi.PodSandbox, criapi.Container)

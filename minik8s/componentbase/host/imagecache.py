@@ -51,7 +51,8 @@ def needs_migration() -> bool:
     """Return whether layers are as release 0.5.0 left them: in the cache's directory, or without a canary."""
     try:
         cache = location()
-        entries = list((cache / "layers").iterdir()) if cache else []
+        is_ours = cache and cache.stat().st_uid == os.geteuid()  # sudo may have kept $HOME
+        entries = list((cache / "layers").iterdir()) if cache and is_ours else []
         if cache != layer_directory():
             return bool(entries)
         return any((entry / "layer").exists() and not (entry / CANARY).exists() for entry in entries)

@@ -54,7 +54,7 @@ _BUILT_IN = {
 #: A condition that is bad when True -> advice.
 _PRESSURES = {
     "MemoryPressure": "Free memory on the node, or move pods away. Until then the kubelet evicts pods.",
-    "DiskPressure": "Free disk space on the node, for example with mk8s image rm. Until then the kubelet evicts pods.",
+    "DiskPressure": "Free disk space on the node. Until then pods are evicted. The condition ends minutes later.",
     "PIDPressure": "Stop the pods that run too many processes.",
     "NetworkUnavailable": "Check the node's network plugin and routes.",
     "ImageLayersLost": "Delete those pods. Then keep whatever cleans up away from the directory in: mk8s image cache",

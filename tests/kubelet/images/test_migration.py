@@ -5,6 +5,7 @@ import itertools
 import os
 import tarfile
 from contextlib import ExitStack
+from unittest import mock
 
 import pytest
 
@@ -134,3 +135,14 @@ def test_a_directory_that_the_user_chose_is_checked_in_place(tmp_path, name, mon
     migrate()
     assert not imagecache.needs_migration()
     assert layer_of(tmp_path / "old").resolve(strict=True).is_relative_to(tmp_path / "chosen")
+
+
+def test_downloads_are_still_kept_in_the_cache_directory(home, registry, name):
+    """The action saves ``archives`` between runs, and nothing else."""
+    (home / ".cache/mk8s/images/archives").mkdir(parents=True)
+    asyncio.run(store_of(home / "first").pull(name))
+    trees.remove(home / ".local")
+    with mock.patch.dict(registry.blobs, {IMAGE.layer_digests[0]: b"not what a download must be"}):
+        asyncio.run(store_of(home / "second").pull(name))
+    assert (layer_of(home / "second") / "file").read_bytes() == b"content"
+    assert os.listdir(imagecache.location()) == ["archives"]

@@ -163,14 +163,15 @@ class User(RuleBasedStateMachine):
     def teardown(self):
         with self.stack:
             self.prune(None)
-            self.no_cluster_has_lost_a_layer()
-            for cluster, images in list(self.clusters.items()):
+            while self.clusters:
+                self.no_cluster_has_lost_a_layer()
+                cluster, images = next(iter(self.clusters.items()))
                 assert [name for name in images if not asyncio.run(store_of(cluster).prepare(name))] == []
                 self.purge(0, None)
-            self.prune(None)
+                self.prune(None)
             assert sharing.leftovers(self.home) == []
 
 
 def test_no_cluster_loses_an_image_and_nothing_is_left():
     with sharing.serving({tag: build(list(map(layer, files))) for tag, files in PULLED.items()}) as registry:
-        run_state_machine_as_test(lambda: User(registry), settings=settings(max_examples=12, stateful_step_count=25))
+        run_state_machine_as_test(lambda: User(registry), settings=settings(max_examples=20, stateful_step_count=25))

@@ -403,10 +403,12 @@ async def _unpack_into_cache(
 
 def _keep_download(file: Path, archive: Path) -> None:
     """Put a download into the cache, which may be on another disk, full or gone."""
+    partial = statefile.partial_path(archive)
     try:
-        with open(file, "rb") as source, statefile.writing(archive, durable=False) as copy:
-            shutil.copyfileobj(source, copy)
+        shutil.move(file, partial)
+        partial.replace(archive)
     except OSError as error:
+        partial.unlink(missing_ok=True)
         logger.warning("cannot keep the download %s: %s", archive, error)
 
 

@@ -42,6 +42,8 @@ logger = logging.getLogger(__name__)
 
 _DEFAULT_SIZE = "10G"
 _ENTRY = re.compile(r"[\w-]{24}\.[\w-]+\.[0-9a-f]{8}")
+#: A kept download, whole or half written.
+_ARCHIVE = re.compile(r"[0-9a-f]{64}|\.[0-9a-f]{64}\.\d+")
 
 
 def size_limit() -> int:
@@ -245,7 +247,7 @@ class LayerCache:
                 continue
             with suppress(OSError), _locks.held(lock, blocking=False):  # releasing it removes it
                 pass
-        for archive in self._archives().glob("[0-9a-f]" * 64):
+        for archive in (path for path in self._archives().glob("*") if _ARCHIVE.fullmatch(path.name)):
             with suppress(FileNotFoundError):  # the cache may be cleaned at any moment
                 freed += archive.stat().st_size
                 archive.unlink()

@@ -1,0 +1,73 @@
+"""Measures what a cluster keeps on its disk. This needs neither a running process nor a free byte."""
+
+import asyncio
+import contextlib
+import enum
+import os
+import shutil
+from dataclasses import dataclass
+from pathlib import Path
+
+from minik8s.cluster.operations.lifecycle.down import with_pod_owners
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import du, imagecache, layerholds
+
+
+class Kind(enum.Enum):
+    VOLUME = enum.auto()
+    IMAGES = enum.auto()
+    #: Shared layers that no cluster holds.
+    UNNEEDED_LAYERS = enum.auto()
+    LOGS = enum.auto()
+    #: The emptyDir volumes and writable layers of pods.
+    PODS = enum.auto()
+    STORE = enum.auto()
+
+
+@dataclass
+class Use:
+    """Directories of one kind, and their bytes. A volume has one directory, named as it is, and a ``node``."""
+
+    kind: Kind
+    paths: list[Path]
+    node: str = ""
+    size: int = 0
+
+
+def measure(home: Home, spec: Spec) -> list[Use]:
+    """Return what takes room on the disk of the cluster's folder, the largest first. Raises OSError."""
+    return with_pod_owners(home, lambda: _measure(home, spec), is_rootless=spec.rootless)
+
+
+def _measure(home: Home, spec: Spec) -> list[Use]:
+    nodes = [home.node(name) for name in spec.node_names]
+    layers = home.path / layerholds.STORE_LAYERS
+    uses = [
+        *(Use(Kind.VOLUME, [volume], node.name) for node in nodes for volume in node.glob("local-volumes/*")),
+        Use(Kind.IMAGES, [layers.parent, home.path / "containerd", *layerholds.links(layers).values()]),
+        Use(Kind.UNNEEDED_LAYERS, _unneeded_layers()),
+        Use(Kind.LOGS, [home.logs, *(node / "logs" for node in nodes)]),
+        Use(Kind.PODS, [node / name for node in nodes for name in ("pods", "native")]),
+        Use(Kind.STORE, [home.path / "etcd"]),
+    ]
+    for use in uses:
+        use.paths = [path for path in use.paths if _is_on_disk_of(path, home.path)]
+    sizes = asyncio.run(du.used([path.resolve() for use in uses for path in use.paths]))
+    for use in uses:
+        use.size = sum(sizes.get(path.resolve(), 0) for path in set(use.paths))
+    return sorted((use for use in uses if use.size), key=lambda use: -use.size)
+
+
+def _unneeded_layers() -> list[Path]:
+    entries = []
+    with contextlib.suppress(imagecache.CacheError):
+        for directory in filter(None, {imagecache.layer_directory(), imagecache.location()}):
+            needed = layerholds.needed(directory)
+            entries += [entry for entry in directory.glob("layers/*") if entry.name not in needed]
+    return entries
+
+
+def _is_on_disk_of(path: Path, folder: Path) -> bool:
+    # The devices would differ between the subvolumes of one disk.
+    return os.path.isdir(path) and shutil.disk_usage(path).total == shutil.disk_usage(folder).total
