@@ -1,10 +1,13 @@
 """The pytest plugin for simulated clusters. Every pytest run loads it, so it imports nothing until a test needs one."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from minik8s._pytestversion import TOO_OLD, hookimpl
 from minik8s.testing.plugin import providing
 
 if TYPE_CHECKING:
@@ -30,14 +33,18 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the marker and, with ``--mk8s-simulate``, the fixtures that replace the real clusters."""
     config.addinivalue_line("markers", _MARKER)
     if config.getoption("--mk8s-simulate"):
+        if TOO_OLD:
+            raise pytest.UsageError(TOO_OLD)
         if config.getoption("--mk8s-context"):
             raise pytest.UsageError("--mk8s-simulate and --mk8s-context name two different clusters: give one")
         config.pluginmanager.import_plugin("minik8s.simulation._override")
 
 
 @pytest.fixture
-def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedCluster]":
+def simulated_cluster(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
     """A new cluster for this test alone, in virtual time, with the methods of the ``cluster`` fixture."""
+    if TOO_OLD:
+        pytest.fail(TOO_OLD, pytrace=False)
     from minik8s.simulation._start import start_cluster
 
     marker = request.node.get_closest_marker("simulation")
@@ -52,7 +59,7 @@ def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedClus
         yield cluster
 
 
-@pytest.hookimpl(wrapper=True)
+@hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     """Attach the end of the trace to the report of a failed test."""
     report: Any = yield

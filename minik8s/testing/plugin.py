@@ -1,5 +1,7 @@
 """The pytest plugin. Every pytest run loads it, so it imports nothing until a test requests a cluster."""
 
+from __future__ import annotations
+
 import copy
 import os
 import sys
@@ -11,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from minik8s import USE_WSL
+from minik8s._pytestversion import TOO_OLD, hookimpl, stash_key
 
 if TYPE_CHECKING:
     from minik8s.testing._environment import RunEnvironment
@@ -41,13 +44,13 @@ _START_EARLY = "mk8s_start_before_collection"
 _PROVIDERS = {"cluster": __name__, "simulated_cluster": "minik8s.simulation.plugin"}
 
 #: The environment before any ``conftest.py`` has changed it.
-_inherited = pytest.StashKey[dict[str, str]]()
-_run_environment: "pytest.StashKey[RunEnvironment]" = pytest.StashKey()
+_inherited: pytest.StashKey[dict[str, str]] = stash_key()
+_run_environment: pytest.StashKey[RunEnvironment] = stash_key()
 #: Why no test of this run may start.
-_refusal = pytest.StashKey[str]()
+_refusal: pytest.StashKey[str] = stash_key()
 #: The cluster that was started before collection.
-_early_cluster: "pytest.StashKey[Cluster]" = pytest.StashKey()
-_fault_run: "pytest.StashKey[FaultRun]" = pytest.StashKey()
+_early_cluster: pytest.StashKey[Cluster] = stash_key()
+_fault_run: pytest.StashKey[FaultRun] = stash_key()
 
 
 class _PlainFinder:
@@ -115,7 +118,7 @@ def pytest_load_initial_conftests(args: list[str]) -> None:
         args[:] = [f"--mk8s-faults={seed}" if word == "--mk8s-faults" else word for word in args]
 
 
-@pytest.hookimpl(specname="pytest_load_initial_conftests")
+@hookimpl(specname="pytest_load_initial_conftests")
 def pytest_before_initial_conftests(args: list[str], early_config: pytest.Config) -> None:
     """Note the developer's environment, and start the cluster if it is wanted before collection."""
     early_config.stash[_inherited] = dict(os.environ)
@@ -194,6 +197,8 @@ def _seed(config: pytest.Config) -> int | None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _MARKER)
+    if TOO_OLD and config.getini(_START_EARLY):
+        raise pytest.UsageError(f"{_START_EARLY}: {TOO_OLD}")
     if config.getoption("--mk8s-kubernetes-version") and config.getoption("--mk8s-context"):
         raise pytest.UsageError("--mk8s-kubernetes-version cannot change the version of the cluster of --mk8s-context")
     if _seed(config) is not None and config.getoption("--mk8s-context"):
@@ -220,12 +225,14 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 @pytest.fixture(scope="session")
-def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, Any]], Cluster]]":
+def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, Any]], Cluster]]:
     """Provide a function that returns the cluster for given marker arguments, started on first use. All stop with the
     session.
     """
     if sys.platform == "win32":
         pytest.fail(USE_WSL, pytrace=False)
+    if TOO_OLD:
+        pytest.fail(TOO_OLD, pytrace=False)
     from concurrent.futures import ThreadPoolExecutor
 
     from minik8s.testing.cluster import Cluster
@@ -252,7 +259,7 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
 
 
 @pytest.fixture(scope="session")
-def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]], Cluster]") -> "Iterator[Cluster]":
+def cluster(request: pytest.FixtureRequest, _clusters: Callable[[dict[str, Any]], Cluster]) -> Iterator[Cluster]:
     """A running Kubernetes cluster, shared by the session, with methods such as ``apply``, ``wait_for``, ``kubectl``
     and ``kill``.
     """
@@ -265,26 +272,26 @@ def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]
 
 
 @pytest.fixture
-def namespace(request: pytest.FixtureRequest, cluster: "Cluster") -> Iterator[str]:
+def namespace(request: pytest.FixtureRequest, cluster: Cluster) -> Iterator[str]:
     """The name of a new namespace, which is the cluster's default namespace during this test."""
     with cluster.fresh_namespace(request.node.name) as name:
         yield name
 
 
 @pytest.fixture
-def clock(cluster: "Cluster") -> "Clock":
+def clock(cluster: Cluster) -> Clock:
     """The cluster's wall clock, which tests can advance: ``clock.advance(hours=24)``."""
     return cluster.clock
 
 
 @pytest.fixture
-def kubectl(cluster: "Cluster", namespace: str) -> Callable[..., str]:
+def kubectl(cluster: Cluster, namespace: str) -> Callable[..., str]:
     """A function that runs kubectl in the test's namespace and returns its output: ``kubectl("get", "pods")``."""
     return cluster.kubectl
 
 
 @pytest.fixture
-def kubernetes_client(cluster: "Cluster", namespace: str) -> Any:
+def kubernetes_client(cluster: Cluster, namespace: str) -> Any:
     """An ApiClient of the official Python client, connected to the cluster."""
     from minik8s.testing import clients
 
@@ -293,7 +300,7 @@ def kubernetes_client(cluster: "Cluster", namespace: str) -> Any:
 
 
 @pytest.fixture
-def kr8s_client(cluster: "Cluster", namespace: str) -> Any:
+def kr8s_client(cluster: Cluster, namespace: str) -> Any:
     """A kr8s Api, connected to the cluster and using the test's namespace."""
     from minik8s.testing import clients
 
@@ -301,7 +308,7 @@ def kr8s_client(cluster: "Cluster", namespace: str) -> Any:
 
 
 @pytest.fixture
-def lightkube_client(cluster: "Cluster", namespace: str) -> Any:
+def lightkube_client(cluster: Cluster, namespace: str) -> Any:
     """A lightkube Client, connected to the cluster and using the test's namespace."""
     from minik8s.testing import clients
 
@@ -309,7 +316,7 @@ def lightkube_client(cluster: "Cluster", namespace: str) -> Any:
 
 
 @pytest.fixture
-def httpx_client(cluster: "Cluster") -> Any:
+def httpx_client(cluster: Cluster) -> Any:
     """An httpx Client with the API server's address and credentials."""
     from minik8s.testing import clients
 
@@ -349,16 +356,19 @@ def _takes_cluster(item: pytest.Item) -> bool:
         return False
     parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
     pending = [name for name in (*constants, *parameters) if isinstance(name, str)]
+    requester: Any = item if pytest.version_tuple >= (8, 1) else item.nodeid
     for name in pending:  # it grows by the arguments of each fixture
-        requested = item.session._fixturemanager.getfixturedefs(name, item) or ()  # noqa: SLF001
+        requested = item.session._fixturemanager.getfixturedefs(name, requester) or ()  # noqa: SLF001
         if name in _PROVIDERS and _is_ours(name, requested):
             return True
         pending += {argument for each in requested for argument in each.argnames} - set(pending)
     return False
 
 
-def _environment(config: pytest.Config) -> "RunEnvironment":
+def _environment(config: pytest.Config) -> RunEnvironment:
     """Return the run's environment. From the first call, it no longer names the developer's clusters."""
+    if TOO_OLD:
+        pytest.fail(TOO_OLD, pytrace=False)
     if _run_environment not in config.stash:
         from minik8s.testing._environment import RunEnvironment
 
@@ -367,11 +377,12 @@ def _environment(config: pytest.Config) -> "RunEnvironment":
     return config.stash[_run_environment]
 
 
-def providing(config: pytest.Config, cluster: "Cluster") -> AbstractContextManager[None]:
+def providing(config: pytest.Config, cluster: Cluster) -> AbstractContextManager[None]:
     """Name a fixture's cluster in the environment of the tests that take it, during the block."""
     return _environment(config).providing(cluster)
 
 
+@hookimpl()
 def pytest_collection_finish(session: pytest.Session) -> None:
     """If a selected test takes a cluster, hide the developer's clusters for the rest of the run."""
     config = session.config
@@ -389,7 +400,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         )
 
 
-@pytest.hookimpl(tryfirst=True)
+@hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Stop a run whose modules have loaded the developer's kubeconfig, before any fixture has used it."""
     if refusal := item.config.stash.get(_refusal, ""):
@@ -397,7 +408,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         pytest.fail(refusal, pytrace=False)
 
 
-@pytest.hookimpl(wrapper=True)
+@hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     """Name the cluster in the environment of a test that takes one, and in no other test's."""
     if environment := item.config.stash.get(_run_environment, None):
@@ -408,8 +419,8 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     return (yield)
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[object]", request: pytest.FixtureRequest) -> Iterator[None]:
+@hookimpl(wrapper=True)
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: pytest.FixtureRequest) -> Iterator[None]:
     """Tear a fixture down against the cluster that it was set up against, whichever test is the last."""
     if _run_environment not in request.config.stash:
         return (yield)
@@ -421,7 +432,7 @@ def _cluster_of(item: pytest.Item) -> Any:
     return item.funcargs.get("cluster") if isinstance(item, pytest.Function) and uses_cluster_fixture(item) else None
 
 
-@pytest.hookimpl(wrapper=True)
+@hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     """Start the faults of a test whose cluster was started for them. They end when its report has been made."""
     cluster = _cluster_of(item)
@@ -433,8 +444,8 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     return (yield)
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> Iterator[None]:
+@hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
     """Attach the cluster's events and logs since the previous test to the report of a failure."""
     report: Any = yield
     cluster = _cluster_of(item)
