@@ -2,11 +2,11 @@
 
 import functools
 from collections.abc import Awaitable, Callable, MutableMapping
+from contextlib import AsyncExitStack
 from typing import Any
 
 import fastapi
 import orjson
-from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
 from fastapi.routing import APIRoute
 from starlette.routing import Match, Route
 
@@ -80,8 +80,10 @@ class FilteredRoute(APIRoute):
                     message["headers"].append((b"audit-id", request.audit.id.encode("latin-1")))
             await send(message)
 
-        # Path operations need this middleware; the other routes should not pay for it.
-        await AsyncExitStackMiddleware(super().handle)(scope, receive, send_with_headers)
+        # From FastAPI 0.118, path operations need what its AsyncExitStackMiddleware does. Other routes need not pay.
+        async with AsyncExitStack() as stack:
+            scope["fastapi_middleware_astack"] = stack
+            await super().handle(scope, receive, send_with_headers)
 
 
 class NotFound:
