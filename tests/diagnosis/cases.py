@@ -313,6 +313,8 @@ CASES = {
         "subPath app.cnf is not in"),
     "switches_user": (
         crashed, "chown: /data: Invalid argument", "open: /data: Invalid argument", "mk8s doctor --fix"),
+    "seccomp": (
+        crashed, "unshare: unshare failed: Operation not permitted", "chown: Operation not permitted", "Unconfined"),
     "privilege": (
         crashed, "bind() to 0.0.0.0:80 failed (13: Permission denied)", "/data: Permission denied", "below 1024"),
     "file_permission": (

@@ -21,6 +21,15 @@ _NOT_FOUND += r"|/\S+ (does not exist|not found|is missing)"
 #: Paths that every node has for itself, or that hold no data of pods.
 _NOT_DATA = re.compile(r"/(proc|sys|dev|var/log|var/lib/kubelet|run/xtables\.lock)(/|$)")
 _DENIED = "permission denied|EACCES|operation not permitted"
+#: Calls that any user may make, but for the runtime's default seccomp profile.
+_FILTERED_CALLS = r"\b(unshare|clone3?|CLONE_NEWUSER|user ?namespace|userns|io_uring\w*|keyctl|add_key|personality)\b"
+_SECCOMP_DENIED = rf"{_FILTERED_CALLS}.*(not permitted|EPERM)|(not permitted|EPERM).*{_FILTERED_CALLS}"
+
+
+def _has_default_seccomp(it: Container) -> bool:
+    profile = it.security("seccompProfile")
+    is_default = not isinstance(profile, dict) or profile.get("type") == "RuntimeDefault"
+    return is_default and not it.security("privileged")
 
 
 def _file_volume(it: Container, mount: Object) -> str:
@@ -72,10 +81,26 @@ def sub_path(it: Container) -> Seen:
 
 
 @refinement()
+@says("{is_default:if}it names no seccomp profile, so minik8s applies RuntimeDefault, which denies this call")
+@says("its seccomp profile, RuntimeDefault, denies this call")
+@shows("{is_default:if}Kubernetes applies no profile to such a container")
+@advises("If the program is meant to make the call, set seccompProfile: {{type: Unconfined}} in its securityContext.")
+def seccomp(it: Container) -> Seen:
+    """The runtime's default seccomp profile denies a call that needs no capability."""
+    line = it.line(_SECCOMP_DENIED)
+    if line and _has_default_seccomp(it):
+        yield seen(field="securityContext.seccompProfile", is_default=not it.security("seccompProfile"), log=[line])
+
+
+@refinement()
 @says("{is_bind:if}{user} may not bind a port below 1024 without NET_BIND_SERVICE")
 @says("the program lacks a privilege: it drops {dropped}", "the program lacks a privilege: it runs as {user}")
 @advises("{is_bind:if}Listen on a port from 1024, and point the Service's targetPort at it.")
 @advises("The node cannot grant it: {limit}.")
+@advises(
+    "{may_be_seccomp:if}Do without the call; or, if the program is meant to make it, add the one capability that it "
+    "needs. If it needs none, the default seccomp profile denies it: set seccompProfile: {{type: Unconfined}}."
+)
 @advises("Do without the call; or, if the program is meant to make it, add the one capability that it needs.")
 def privilege(it: Container) -> Seen:
     """The program binds a low port, or makes a call that needs a capability."""
@@ -89,7 +114,9 @@ def privilege(it: Container) -> Seen:
         warnings = it.facts.warnings(it.obj) if capabilities.get("add") else []
         limits = [event.get("message") for event in warnings if event.get("reason") == "CapabilitiesNotEffective"]
         field = "ports" if is_bind else "securityContext.capabilities"
-        yield seen(field=field, is_bind=is_bind, user=_user(it), dropped=dropped, limit=limits[:1], log=[line])
+        may_be_seccomp = _has_default_seccomp(it) and not logs.last_path(line)
+        values = {"dropped": dropped, "limit": limits[:1], "may_be_seccomp": may_be_seccomp}
+        yield seen(field=field, is_bind=is_bind, user=_user(it), log=[line], **values)
 
 
 @refinement()
