@@ -4,19 +4,27 @@ from __future__ import annotations
 
 import os
 import shlex
+import sys
 from typing import TYPE_CHECKING
 
 from minik8s.cli._localcluster import lookup
+from minik8s.cli.local import _outdated
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.planning import machine
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
+from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ImageBuildOptions, ImageCacheOptions, ImageLoadOptions, ImageOptions
     from minik8s.cli.options.shared import ClusterNameFlags
     from minik8s.cli.util.session import Session
+
+_PACKING_FLAGS = ("from", "to", "cmd", "entrypoint", "env", "user", "workdir", "no-ignore")
+_CLUSTER_FLAGS = ("name", "cluster-name", "kubeconfig", "context")
 
 
 def _home(session: Session, options: ClusterNameFlags) -> Home:
@@ -37,25 +45,106 @@ async def load(session: Session, options: ImageLoadOptions) -> int:
         raise UsageError("an archive, a docker or podman image name, or - for standard input is required")
     if options.tag and len(options.words) > 1:
         raise UsageError("--tag requires a single image")
+    loaded: list[images.Loaded] = []
     try:
-        return max(images.load(_home(session, options), source, options.tag) for source in options.words)
+        home = _home(session, options)
+        _check_restart(home, options)
+        code = max(images.load(home, source, options.tag, loaded=loaded) for source in options.words)
+        return await _settle(home, options, loaded, code)
     except ClusterError as error:
         raise CliError(str(error)) from None
 
 
 async def build(session: Session, options: ImageBuildOptions) -> int:
-    """Build an image from a directory. ``--cmd`` and ``--entrypoint`` are split into words by shell rules."""
-    if len(options.words) != 1 or not options.tag:
+    """Build an image from a Dockerfile with ``-f``, and otherwise by packing a directory."""
+    own_words = options.before_dash or 1  # the directory may follow the --, too
+    if len(options.words[:own_words]) != 1 or not options.tag:
         raise UsageError("one directory and --tag NAME are required")
+    directory, *passed_on = options.words
+    flags = _builder_flags(options, directory, passed_on) if options.file else _packing_flags(options, passed_on)
+    loaded: list[images.Loaded] = []
+    try:
+        home = _home(session, options)
+        _check_restart(home, options)
+        if options.file:
+            context = f"./{directory}" if directory.startswith("-") else directory
+            with images.building(home, context, options.tag, flags, loaded=loaded) as code:
+                return await _settle(home, options, loaded, code)
+        _warn_of_dockerfile(directory, options)
+        code = images.run(home, "build", *flags, "--", os.path.abspath(directory), loaded=loaded)
+        return await _settle(home, options, loaded, code)
+    except ClusterError as error:
+        raise CliError(str(error)) from None
+
+
+def _builder_flags(options: ImageBuildOptions, directory: str, passed_on: list[str]) -> list[str]:
+    if misplaced := [flag for flag in _PACKING_FLAGS if flag in options.given]:
+        raise UsageError(f"--{misplaced[0]} does not go with -f: the Dockerfile decides what the image has")
+    if not os.path.isdir(directory):
+        raise CliError(f"{directory} is not a directory")
+    if options.file != "-" and not os.path.exists(options.file):
+        inside = os.path.join(directory, options.file)
+        advice = f"; for the one in the directory, use -f {shlex.quote(inside)}" if os.path.exists(inside) else ""
+        raise CliError(f"{options.file}: there is no such file{advice}")
+    # Podman and Buildah would look for a relative path in the directory, too.
+    flags = [f"--file={options.file if options.file == '-' else os.path.abspath(options.file)}"]
+    flags += [f"--build-arg={argument}" for argument in options.build_arg]
+    flags += [f"--target={options.target}"] if options.target else []
+    return [*flags, *passed_on]
+
+
+def _packing_flags(options: ImageBuildOptions, passed_on: list[str]) -> list[str]:
+    """Return the flags that pack a directory. ``--cmd`` and ``--entrypoint`` are split into words by shell rules."""
+    if options.build_arg or options.target:
+        raise UsageError("--build-arg and --target need a Dockerfile: add -f Dockerfile")
+    if passed_on:
+        raise UsageError("one directory and --tag NAME are required; flags for the builder need -f Dockerfile and --")
     flags = [f"--tag={options.tag}", f"--workdir={options.workdir}", f"--user={options.user}", f"--to={options.to}"]
     flags += [f"--from={options.from_}"]
+    flags += ["--no-ignore"] if options.no_ignore else []
     try:
         flags += [f"--entrypoint={word}" for word in shlex.split(options.entrypoint)]
         flags += [f"--cmd={word}" for word in shlex.split(options.cmd)]
     except ValueError as error:
         raise CliError(f"cannot parse --cmd or --entrypoint: {error}") from None
-    flags += [f"--env={variable}" for variable in options.env]
-    return _run(session, options, "build", *flags, "--", os.path.abspath(options.words[0]))
+    return flags + [f"--env={variable}" for variable in options.env]
+
+
+def _warn_of_dockerfile(directory: str, options: ImageBuildOptions) -> None:
+    candidates = [os.path.normpath(os.path.join(directory, name)) for name in ("Dockerfile", "Containerfile")]
+    if file := next(filter(os.path.isfile, candidates), ""):
+        cluster = [f"--{flag}={value}" for flag, value in options.typed if flag in _CLUSTER_FLAGS]
+        command = shlex.join(["mk8s", "image", "build", directory, "-f", file, "-t", options.tag, *cluster])
+        print(f"warning: {file} is not read without -f; to build it, run: {command}", file=sys.stderr)
+
+
+def _check_restart(home: Home, options: ImageBuildOptions | ImageLoadOptions) -> None:
+    if options.restart:
+        provider = provider_of(home)
+        provider.require_running()
+        if not machine.is_control_plane(provider.spec):
+            raise CliError("--restart needs the image on all machines: run this on a control plane")
+
+
+async def _settle(
+    home: Home, options: ImageBuildOptions | ImageLoadOptions, loaded: list[images.Loaded], code: int
+) -> int:
+    """Name or restart the workloads of the old images, after a load that ended with ``code``. Return an exit code."""
+    if options.restart and (code or not loaded):
+        raise CliError("nothing was restarted, since not every node is known to have the image")
+    provider = provider_of(home)
+    if not loaded or not provider.is_running() or not machine.is_control_plane(provider.spec):
+        return code
+    current: dict[str, list[str]] = {}
+    for image in loaded:  # a name has an entry for each of the machine's image stores
+        current.setdefault(image.name, []).extend(image.digests)
+    try:
+        return await _outdated.settle(provider.kubeconfig, current, restart=options.restart) or code
+    except (ApiError, TransportError, OSError) as error:
+        if options.restart:
+            raise CliError(f"the cluster has the image, but the restart failed: {error}") from None
+        print(f"warning: cannot tell which workloads run an old image: {error}", file=sys.stderr)
+        return code
 
 
 async def others(session: Session, options: ImageOptions) -> int:

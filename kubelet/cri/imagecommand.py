@@ -6,21 +6,26 @@ Each success is a line on standard output, and each failure a line on standard e
 
 import argparse
 import asyncio
+import dataclasses
 import os
+import posixpath
 import sys
 import tempfile
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
+import orjson
+
 from minik8s.componentbase.host import diskspace, statefile
 from minik8s.kubelet.cri import is_docker, privileges
+from minik8s.kubelet.cri._build import baselayers, dockerignore
 from minik8s.kubelet.cri.native.images import HOST_PREFIX, NativeImages, RuntimeMode
-from minik8s.kubelet.cri.native.imagestore.archive import checked_names, opened
-from minik8s.kubelet.cri.native.imagestore.manifest import LayerTooLarge
+from minik8s.kubelet.cri.native.imagestore.archive import checked_names, layers_of, opened
+from minik8s.kubelet.cri.native.imagestore.manifest import Blob, InvalidImage, LayerTooLarge
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import ImageService, RuntimeServiceError
-from minik8s.kubelet.images import hostimage, progress, replaced
+from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
+from minik8s.kubelet.images import folder, hostimage, progress, replaced
 from minik8s.kubelet.images.host import PROGRAMS
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
@@ -28,7 +33,8 @@ _LATEST = (
     "{name} is tagged latest: pods pull it from its registry each time, unless they say imagePullPolicy: IfNotPresent "
     "(or give it another tag)"
 )
-
+_PRIVATE = (".env", ".git")
+_MOST_LISTED = 8
 
 HOST = "mk8s.local/host"
 
@@ -51,6 +57,15 @@ class ImageBackend(Protocol):
         ``mk8s.local/host``, so that their containers also see the programs installed on the machine.
         """
 
+    async def base(self, image: Image) -> folder.Base:
+        """Describe an image to build on, without the files of its layers."""
+
+    async def takes_omitted_layers(self) -> bool:
+        """Return whether :meth:`load` takes an archive that omits layers which the backend has."""
+
+    async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
+        """Write the archives of an image's layers into ``scratch``. Return those that can be had, by diff id."""
+
 
 class _NativeBackend:
     """The native runtime's image store in ``directory``."""
@@ -58,6 +73,7 @@ class _NativeBackend:
     def __init__(self, directory: str) -> None:
         os.makedirs(directory, exist_ok=True)
         self.store = ImageStore(directory, repairs=True)
+        self._archives = Path(directory, "archives")
         self._mode = RuntimeMode()
         self.service: ImageService = NativeImages(self.store, self._mode)
 
@@ -71,7 +87,7 @@ class _NativeBackend:
         if self._mode.mode == "plain":
             raise RuntimeServiceError(self._mode.note)
         loaded = []
-        with self.store.scratch() as (folder, reserve), opened(path, folder, reserve) as archive:
+        with self.store.scratch() as (scratch, reserve), opened(path, scratch, reserve) as archive:
             if tag and len(archive.images) > 1:
                 raise RuntimeServiceError(f"--tag names one image, and the archive has {len(archive.images)}")
             for image in archive.images:
@@ -84,6 +100,25 @@ class _NativeBackend:
                 loaded += names
         await self.store.free_replaced()
         return loaded
+
+    async def base(self, image: Image) -> folder.Base:
+        files = self.store.files(image.id)
+        if files is None:
+            raise RuntimeServiceError(f"--from {image.repo_tags[0]}: of the names below {HOST_PREFIX}, use {HOST}")
+        return folder.Base(*self.store.contents(image.id), on_host=files.on_host)
+
+    async def takes_omitted_layers(self) -> bool:
+        return True
+
+    async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
+        """Take the layers from the archives that are kept for other machines, or else from the image's registry."""
+        kept = [file for file in self._archives.glob("[0-9a-f]*") if file.stat().st_size]
+        kept.sort(key=lambda file: file.stat().st_mtime, reverse=True)
+        files = await baselayers.from_archives(kept, diff_ids, scratch)
+        missing = set(diff_ids) - files.keys()
+        if missing and image.repo_digests and not image.pinned:
+            files |= await baselayers.from_registry(parse(image.repo_digests[0]), missing, scratch)
+        return files
 
     async def verify(self, names: list[str]) -> None:
         """Raise RuntimeServiceError if any of these images is damaged, and warn of lost owners."""
@@ -128,6 +163,26 @@ class _DockerBackend:
                 names.append(tag)
         return [tag] if tag else loaded
 
+    async def base(self, image: Image) -> folder.Base:
+        details = await self._engine.call("inspect_image", image.id)
+        on_host = hostimage.is_built_on_host(image.repo_tags)
+        return folder.Base(details.get("Config") or {}, details["RootFS"].get("Layers") or [], on_host=on_host)
+
+    async def takes_omitted_layers(self) -> bool:
+        """Only Docker's classic image store looks for a layer before it reads the archive."""
+        status = dict((await self._engine.call("info")).get("DriverStatus") or ())
+        return not self._engine.is_podman and "driver-type" not in status
+
+    async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
+        with open(scratch / "base.tar", "wb") as archive:
+            await asyncio.to_thread(archive.writelines, await self._engine.call("get_image", image.id))
+        return await baselayers.from_archives([scratch / "base.tar"], diff_ids, scratch)
+
+    async def free(self, image_id: str) -> None:
+        """Remove an image that has lost its last tag, once no container uses it."""
+        await replaced.mark(self._engine, image_id)
+        await replaced.free(self._engine)
+
 
 class _ContainerdBackend:
     """The images of a containerd."""
@@ -157,6 +212,18 @@ class _ContainerdBackend:
                 loaded = [await self._images.tag(loaded[0], tag)]
         return loaded
 
+    async def base(self, image: Image) -> folder.Base:
+        described = await self._images.configuration(image)
+        on_host = hostimage.is_built_on_host(image.repo_tags)
+        return folder.Base(described["config"], described["rootfs"]["diff_ids"] or [], on_host=on_host)
+
+    async def takes_omitted_layers(self) -> bool:
+        return False
+
+    async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
+        await self._images.export(image, str(scratch / "base.tar"))
+        return await baselayers.from_archives([scratch / "base.tar"], diff_ids, scratch)
+
 
 def _select_backend(options: argparse.Namespace) -> ImageBackend:
     if options.store:
@@ -170,12 +237,25 @@ def _record(options: argparse.Namespace, names: list[str]) -> None:
             file.writelines(f"{parse(name)}\n" for name in names)
 
 
+async def _report(images: ImageBackend, options: argparse.Namespace, name: str, *, on_host: bool = False) -> None:
+    """Append a line of JSON about an image to ``--report``. A container's ``imageID`` ends in one of its digests."""
+    if not options.report:
+        return
+    image = await images.service.image_status(name)
+    if image is None:
+        raise RuntimeServiceError(f"the runtime took {name}, but does not show it")
+    digests = [image.id, *(digest.partition("@")[2] for digest in image.repo_digests)]
+    with open(options.report, "ab") as file:
+        file.write(orjson.dumps({"name": str(parse(name)), "digests": digests, "on_host": on_host}) + b"\n")
+
+
 async def _load(images: ImageBackend, options: argparse.Namespace) -> None:
     for name in await images.load(options.archive, options.tag, on_host=options.on_host):
         if name.startswith(hostimage.MARKER):
             continue
         print(f"loaded {name}")
         _record(options, [name])
+        await _report(images, options, name, on_host=options.on_host)
         if name.startswith("localhost/"):  # podman's way to say that an image has no registry
             print(f"  pods call it {name}, too; --tag {name.removeprefix('localhost/')} gives it a shorter name")
         if name.endswith(":latest"):
@@ -184,43 +264,132 @@ async def _load(images: ImageBackend, options: argparse.Namespace) -> None:
 
 async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
     """Write a folder as an image archive in a temporary file, and load that."""
-    from minik8s.kubelet.images import folder
-
     if not os.path.isdir(options.folder):
         raise RuntimeServiceError(f"{options.folder} is not a directory")
-    on_host = options.base == HOST
-    if options.base and not on_host:
-        raise RuntimeServiceError(f"--from {options.base}: an image is built upon {HOST}, or upon nothing")
-    if on_host and options.to.strip("/") == "":
-        hidden = sorted(name for name in os.listdir(options.folder) if name in PROGRAMS and name != "usr")
-        if hidden:
-            raise RuntimeServiceError(
-                f"{hidden[0]} of the folder would hide this machine's /{hidden[0]}: add --to /app"
-            )
-    settings = folder.Settings(options.entrypoint, options.cmd, options.env, options.workdir, options.user, on_host)
-    if options.output:
-        with open(options.output, "w+b") as output:
-            folder.write(Path(options.folder), options.tag, settings, output, options.to)
-        return
-    with tempfile.NamedTemporaryFile(dir=options.store, prefix=".build.") as archive:
-        write = hostimage.build if on_host and options.engine else folder.write
-        write(Path(options.folder), options.tag, settings, archive, options.to)
-        archive.flush()
-        options.archive = archive.name
+    source = Path(options.folder)
+    name = str(parse(options.tag))
+    paths = _select_paths(options)
+    with tempfile.TemporaryDirectory(dir=options.store, prefix=".build.") as scratch:
+        base = await _base(images, options, Path(scratch))
+        on_host = options.base in hostimage.NAMES or (base is not None and base.on_host)
+        if options.base:
+            _check_program_directories(options, paths, on_host=on_host)
+        settings = folder.Settings(options.entrypoint, options.cmd, options.env, options.workdir, options.user, on_host)
+        write = hostimage.build if on_host and options.engine and not options.output else folder.write
+        options.archive = options.output or f"{scratch}/image.tar"
+        with open(options.archive, "w+b") as archive:
+            write(source, name, settings, archive, options.to, base=base, paths=paths)
+        if options.output:
+            return
         options.tag = ""
         options.on_host = on_host
-        await _load(images, options)
+        try:
+            await _load(images, options)
+        except InvalidImage:
+            if base and isinstance(images, _NativeBackend):
+                await images.verify([options.base])  # a damaged base explains it better
+            raise
+
+
+def _notify(options: argparse.Namespace, message: str) -> None:
+    """Print a remark about a build. One with ``--output`` is silent, since the same build into the store follows."""
+    if not options.output:
+        print(message, file=sys.stderr, flush=True)
+
+
+def _select_paths(options: argparse.Namespace) -> list[str]:
+    """Return the folder's entries to pack. Say which are left out, or that private ones are not."""
+    patterns = [] if options.no_ignore else dockerignore.read(Path(options.folder))
+    packed, ignored = dockerignore.select(Path(options.folder), patterns or [])
+    if ignored:
+        _notify(options, f"{dockerignore.FILE} leaves out {_listed(ignored)} (--no-ignore packs everything)")
+    private = [path for path in packed if posixpath.basename(path) in _PRIVATE]
+    if private and patterns is None:
+        remedy = f"list what pods should not see in {os.path.join(options.folder, dockerignore.FILE)}"
+        _notify(options, f"warning: the image gets {_listed(private)}: {remedy}")
+    return packed
+
+
+def _listed(paths: list[str]) -> str:
+    """Join the first few paths, those nearest to the top first."""
+    shown = ", ".join(sorted(paths, key=lambda path: path.count("/"))[:_MOST_LISTED])
+    return f"{shown} and {len(paths) - _MOST_LISTED} more" if len(paths) > _MOST_LISTED else shown
+
+
+def _check_program_directories(options: argparse.Namespace, paths: list[str], *, on_host: bool) -> None:
+    """Refuse or warn of a directory such as ``/lib``, which hides a link of that name in a lower layer."""
+    top = posixpath.normpath(f"/{options.to.lstrip('/')}").split("/")[1]
+    hidden = [name for name in ([top] if top else paths) if name in PROGRAMS and not name.startswith("usr")]
+    if hidden and on_host and not top:
+        raise RuntimeServiceError(f"{hidden[0]} of the folder would hide this machine's /{hidden[0]}: add --to /app")
+    if hidden and not on_host:
+        problem = f"if /{hidden[0]} is a link in {options.base}, as in Debian, this build hides its files"
+        _notify(options, f"warning: {problem}: use --to /app or --to /usr/local/bin")
+
+
+async def _base(images: ImageBackend, options: argparse.Namespace, scratch: Path) -> folder.Base | None:
+    """Return the image of ``--from``, pulled if the cluster lacks it. None stands for nothing, or the host image."""
+    name = options.base
+    if name in ("", "scratch", *hostimage.NAMES):
+        return None
+    image = await images.service.image_status(name)
+    if image is None:
+        try:
+            await _pull_one(images, name)
+        except RuntimeServiceError as error:
+            raise RuntimeServiceError(f"--from {name}: the cluster lacks it, and the pull failed: {error}") from None
+        image = await images.service.image_status(name)
+    if image is None:
+        raise RuntimeServiceError(f"--from {name}: the image was removed after its pull")
+    base = await images.base(image)
+    if not options.output and await images.takes_omitted_layers():
+        return base
+    files = await images.export(image, base.diff_ids, scratch)
+    if files.keys() != set(base.diff_ids):
+        raise RuntimeServiceError(f"--from {name}: the archive of its layers is gone: load, build or pull it again")
+    return dataclasses.replace(base, files=files)
+
+
+async def _adopt(images: ImageBackend, options: argparse.Namespace) -> None:
+    """Report an image if the engine has it already, and free the one that its builder has replaced."""
+    image = await images.service.image_status(options.name)
+    if image is None or not image.id.endswith(options.id):
+        return
+    await _report(images, options, options.name)
+    if options.replaces and isinstance(images, _DockerBackend):
+        await images.free(options.replaces)
+
+
+async def _held(images: ImageBackend, options: argparse.Namespace) -> None:
+    """Print those of these layers that the native store has."""
+    assert isinstance(images, _NativeBackend)
+    print(*await images.store.held_layers(options.diff_ids), sep="\n")
+
+
+async def _thin(images: ImageBackend, options: argparse.Namespace) -> None:
+    """Copy an archive without the layers that the native store has. If it has none of them, write nothing."""
+    assert isinstance(images, _NativeBackend)
+    with images.store.scratch() as (scratch, reserve), opened(options.archive, scratch, reserve) as archive:
+        layers: dict[str, Blob] = {}
+        for image in archive.images:
+            layers |= await layers_of(archive, image.digest, scratch)
+        if held := await images.store.held_layers(layers):
+            archive.write_without([layers[diff_id] for diff_id in held], options.output)
 
 
 async def _pull(images: ImageBackend, options: argparse.Namespace) -> None:
     for name in options.names:
-        with progress.tracking() as tracker:
-            pull = asyncio.create_task(images.service.pull_image(name, None))
-        while sys.stderr.isatty() and not pull.done():
-            print(f"\r\033[Kpulling {name} {tracker}", end="", file=sys.stderr, flush=True)
-            await asyncio.wait({pull}, timeout=0.2)
-            print("\r\033[K", end="", file=sys.stderr, flush=pull.done())
-        print(f"pulled {name}: {await pull}", flush=True)
+        await _pull_one(images, name)
+
+
+async def _pull_one(images: ImageBackend, name: str) -> None:
+    with progress.tracking() as tracker:
+        pull = asyncio.create_task(images.service.pull_image(name, None))
+    while sys.stderr.isatty() and not pull.done():
+        print(f"\r\033[Kpulling {name} {tracker}", end="", file=sys.stderr, flush=True)
+        await asyncio.wait({pull}, timeout=0.2)
+        print("\r\033[K", end="", file=sys.stderr, flush=pull.done())
+    print(f"pulled {name}: {await pull}", flush=True)
 
 
 async def _rm(images: ImageBackend, options: argparse.Namespace) -> None:
@@ -251,11 +420,11 @@ async def _ls(images: ImageBackend, options: argparse.Namespace) -> None:
 
 def _explain(error: Exception, store: str | None) -> str:
     """Return an error's message. For a full disk, it names the folder and the remedy."""
-    folder = Path(store or tempfile.gettempdir())
+    directory = Path(store or tempfile.gettempdir())
     if isinstance(error, OSError) and error.errno in statefile.NO_SPACE:
-        return diskspace.no_space(folder)
-    is_unexplained = diskspace.is_full(folder) and not isinstance(error, LayerTooLarge)
-    return f"{error}\n{diskspace.no_space(folder)}" if is_unexplained else str(error)
+        return diskspace.no_space(directory)
+    is_unexplained = diskspace.is_full(directory) and not isinstance(error, LayerTooLarge)
+    return f"{error}\n{diskspace.no_space(directory)}" if is_unexplained else str(error)
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -264,6 +433,7 @@ def main(argv: list[str] | None = None) -> int:
     backend.add_argument("--store", help="the image store of a cluster's native runtime")
     backend.add_argument("--engine", help="a Docker engine or containerd, as --container-runtime-endpoint")
     parser.add_argument("--record", default="", help="append the full names of loaded and removed images to this file")
+    parser.add_argument("--report", default="", help="append a line of JSON about each loaded image to this file")
     commands = parser.add_subparsers(dest="command", required=True)
     load = commands.add_parser("load")
     load.add_argument("archive", help="a file, an OCI layout's folder, or /dev/stdin")
@@ -276,15 +446,25 @@ def main(argv: list[str] | None = None) -> int:
         build.add_argument(f"--{name}", action="append", default=[], help="a word or variable; again for the next")
     for name in ("workdir", "user"):
         build.add_argument(f"--{name}", default="")
-    build.add_argument("--from", dest="base", default="", help=f"{HOST}, or nothing")
+    build.add_argument("--from", dest="base", default="", help="the image to build on")
+    build.add_argument("--no-ignore", action="store_true", help=f"also pack what {dockerignore.FILE} lists")
     build.add_argument("--to", default="/", help="where the folder goes")
     build.add_argument("--output", default="", help="only write an archive for the native runtime to this file")
+    adopt = commands.add_parser("adopt", help=_adopt.__doc__)
+    adopt.add_argument("name")
+    adopt.add_argument("--id", default="", help="the id that the image must have")
+    adopt.add_argument("--replaces", default="", help="the id of the image that had the name before")
+    commands.add_parser("held", help=_held.__doc__).add_argument("diff_ids", nargs="*")
+    thin = commands.add_parser("thin", help=_thin.__doc__)
+    thin.add_argument("archive")
+    thin.add_argument("--output", required=True)
     for name in ("pull", "rm"):
         commands.add_parser(name).add_argument("names", nargs="+")
     commands.add_parser("ls")
     options = parser.parse_args(argv)
     handlers: dict[str, Callable[[ImageBackend, argparse.Namespace], Coroutine[Any, Any, None]]]
     handlers = {"load": _load, "build": _build, "pull": _pull, "rm": _rm, "ls": _ls}
+    handlers |= {"adopt": _adopt, "held": _held, "thin": _thin}
 
     async def run() -> None:
         images = _select_backend(options)

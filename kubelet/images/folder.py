@@ -1,4 +1,4 @@
-"""Builds a one-layer image from a directory, in Docker's archive format, which every runtime can load.
+"""Builds an image whose top layer is a directory, in Docker's archive format, which every runtime can load.
 
 In the image, files belong to root and keep their mode and modification time. Sockets are left out. The build is
 reproducible: an unchanged directory gives the same image.
@@ -8,10 +8,12 @@ import hashlib
 import os
 import platform
 import posixpath
+import shutil
 import tarfile
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
 import orjson
 
@@ -32,6 +34,21 @@ class Settings:
     on_host: bool = False  # built on the host image; the label for this is informational only
 
 
+@dataclass(frozen=True)
+class Base:
+    """The image to build on.
+
+    - ``config`` is that section of its configuration, and ``diff_ids`` are its layers, the lowest first.
+    - ``files`` are the archives of its layers, by diff id. The runtime must have the layers that are not among them.
+    - ``on_host`` says that it is built on the host image.
+    """
+
+    config: Mapping[str, Any] = field(default_factory=dict)
+    diff_ids: Sequence[str] = ()
+    files: Mapping[str, Path] = field(default_factory=dict)
+    on_host: bool = False
+
+
 class _Hashing:
     """A writer that hashes and counts the bytes that it passes through."""
 
@@ -46,11 +63,23 @@ class _Hashing:
         return self._target.write(data)
 
 
-def write(folder: Path, name: str, settings: Settings, target: IO[bytes], destination: str = "/") -> None:
-    """Write ``folder`` as a one-layer image archive to the empty, seekable ``target``.
+def write(
+    folder: Path,
+    name: str,
+    settings: Settings,
+    target: IO[bytes],
+    destination: str = "/",
+    *,
+    base: Base | None = None,
+    paths: Sequence[str] | None = None,
+    aliases: Sequence[str] = (),
+) -> None:
+    """Write an image archive to the empty, seekable ``target``, with ``folder`` as one layer on top of ``base``.
 
-    ``destination`` is its path in the image. The layer is written in one pass; its tar header is filled in afterwards.
+    ``destination`` is its path in the image. ``paths`` are the relative paths to pack, parents first; the default is
+    all. ``aliases`` are further names. The layer is written in one pass; its tar header is filled in afterwards.
     """
+    base = base or Base()
     target.seek(_BLOCK)
     layer = _Hashing(target)
     with tarfile.open(fileobj=layer, mode="w|", format=tarfile.PAX_FORMAT) as archive:  # type: ignore[call-overload]
@@ -58,32 +87,52 @@ def write(folder: Path, name: str, settings: Settings, target: IO[bytes], destin
         top, slash, below = prefix.partition("/")
         if settings.on_host and top in PROGRAMS:  # a directory /bin would hide the symlink /bin -> usr/bin
             prefix = os.path.realpath("/" + top).lstrip("/") + slash + below
-        for entry in sorted(os.listdir(folder)):
-            archive.add(folder / entry, posixpath.join(prefix, entry), filter=_as_root)
+        for path in sorted(os.listdir(folder)) if paths is None else paths:
+            archive.add(folder / path, posixpath.join(prefix, path), recursive=paths is None, filter=_as_root)
     _pad(target, layer.size)
+    for diff_id, file in base.files.items():
+        target.write(_header(_layer_entry(diff_id), file.stat().st_size))
+        with file.open("rb") as source:
+            shutil.copyfileobj(source, target)
+        _pad(target, file.stat().st_size)
     config = orjson.dumps(
         {
             "architecture": ARCHITECTURES.get(platform.machine(), platform.machine()),
             "os": "linux",
-            "config": {
-                "Entrypoint": settings.entrypoint or None,
-                "Cmd": settings.cmd or None,
-                "Env": settings.env,
-                "WorkingDir": settings.working_dir,
-                "User": settings.user,
-                "Labels": {"mk8s.local/from": "host"} if settings.on_host else None,
-            },
-            "rootfs": {"type": "layers", "diff_ids": ["sha256:" + layer.hasher.hexdigest()]},
+            "config": _inherit(base.config, settings),
+            "rootfs": {"type": "layers", "diff_ids": [*base.diff_ids, "sha256:" + layer.hasher.hexdigest()]},
         }
     )
     image_id = hashlib.sha256(config).hexdigest()
-    manifest = orjson.dumps([{"Config": f"{image_id}.json", "RepoTags": [name], "Layers": ["layer.tar"]}])
+    layers = [*map(_layer_entry, base.diff_ids), "layer.tar"]
+    manifest = orjson.dumps([{"Config": f"{image_id}.json", "RepoTags": [name, *aliases], "Layers": layers}])
     for entry, data in ((f"{image_id}.json", config), ("manifest.json", manifest)):
         target.write(_header(entry, len(data)) + data)
         _pad(target, len(data))
     target.write(bytes(2 * _BLOCK))
     target.seek(0)
     target.write(_header("layer.tar", layer.size))
+
+
+def _inherit(inherited: Mapping[str, Any], settings: Settings) -> dict[str, Any]:
+    """Return the ``config`` section of an image. As in a Dockerfile, a new entrypoint drops the base's command."""
+    own_variables = {variable.partition("=")[0] for variable in settings.env}
+    variables = [variable for variable in inherited.get("Env") or () if variable.partition("=")[0] not in own_variables]
+    labels = (inherited.get("Labels") or {}) | ({"mk8s.local/from": "host"} if settings.on_host else {})
+    inherited_command = None if settings.entrypoint else inherited.get("Cmd")
+    return {
+        **inherited,
+        "Entrypoint": settings.entrypoint or inherited.get("Entrypoint"),
+        "Cmd": settings.cmd or inherited_command,
+        "Env": [*variables, *settings.env],
+        "WorkingDir": settings.working_dir or inherited.get("WorkingDir") or "",
+        "User": settings.user or inherited.get("User") or "",
+        "Labels": labels or None,
+    }
+
+
+def _layer_entry(diff_id: str) -> str:
+    return diff_id.removeprefix("sha256:") + ".tar"
 
 
 def _as_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:

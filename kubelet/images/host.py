@@ -12,7 +12,6 @@ import shutil
 import stat
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import cached_property
 from pathlib import Path
 
 from minik8s.componentbase.host import statefile
@@ -103,19 +102,37 @@ def contents(root: Path = Path("/")) -> dict[str, Entry]:
     return entries | {name: Entry(0o644, data=text.encode()) for name, text in _FILES.items()}
 
 
+def fingerprint(root: Path = Path("/")) -> str:
+    """Return a value that changes when :func:`contents` does. It reads no file, so each container may ask for it."""
+    hasher = hashlib.sha256()
+    pending = [str(path) for pattern in _COPIED_FROM_ETC for path in sorted((root / "etc").glob(pattern))]
+    for path in pending:  # it grows by the entries of each directory
+        with contextlib.suppress(OSError):  # it is being replaced, or is closed to us
+            info = os.lstat(path)
+            hasher.update(os.fsencode(f"{path} {info.st_ino} {info.st_size} {info.st_ctime_ns}\0"))
+            if stat.S_ISDIR(info.st_mode):
+                with os.scandir(path) as listing:
+                    entries = sorted(listing, key=lambda entry: entry.name)
+                hasher.update(repr([entry.inode() for entry in entries]).encode())  # a link is replaced, never edited
+                pending += [entry.path for entry in entries if not entry.is_symlink()]
+    hasher.update(repr([name for name in PROGRAMS if os.path.lexists(root / name)]).encode())
+    return hasher.hexdigest()
+
+
 def _layer_entries(path: str, name: str) -> Iterator[tuple[str, Entry]]:
     """Yield the world-readable files, links and directories at the host's ``path``, under the layer path ``name``."""
-    info = os.lstat(path)
-    if stat.S_ISLNK(info.st_mode):
-        if not name.endswith(".gz"):  # alternatives of manual pages, many hundred
-            yield name, Entry(link=os.readlink(path))
-    elif stat.S_ISREG(info.st_mode) and info.st_mode & stat.S_IROTH:
-        with open(path, "rb") as file:
-            yield name, Entry(info.st_mode & 0o755, data=file.read())
-    elif stat.S_ISDIR(info.st_mode) and info.st_mode & stat.S_IXOTH and info.st_mode & stat.S_IROTH:
-        yield name, Entry(0o755)
-        for child in sorted(os.listdir(path)):
-            yield from _layer_entries(f"{path}/{child}", f"{name}/{child}")
+    with contextlib.suppress(FileNotFoundError):  # a package is being installed
+        info = os.lstat(path)
+        if stat.S_ISLNK(info.st_mode):
+            if not name.endswith(".gz"):  # alternatives of manual pages, many hundred
+                yield name, Entry(link=os.readlink(path))
+        elif stat.S_ISREG(info.st_mode) and info.st_mode & stat.S_IROTH:
+            with open(path, "rb") as file:
+                yield name, Entry(info.st_mode & 0o755, data=file.read())
+        elif stat.S_ISDIR(info.st_mode) and info.st_mode & stat.S_IXOTH and info.st_mode & stat.S_IROTH:
+            yield name, Entry(0o755)
+            for child in sorted(os.listdir(path)):
+                yield from _layer_entries(f"{path}/{child}", f"{name}/{child}")
 
 
 class HostLayer:
@@ -127,13 +144,22 @@ class HostLayer:
     def __init__(self, directory: Path, prefix: str = "") -> None:
         self.directory = directory
         self._prefix = prefix
+        self._fingerprint = ""
+        self._name = ""
 
-    @cached_property
+    @property
     def name(self) -> str:
-        """The layer's directory name, creating the layer if needed.
+        """The directory name of the layer with the machine's present files, creating the layer if needed.
 
         It is a content hash, so a layer in use never changes.
         """
+        current = fingerprint()
+        if current != self._fingerprint:
+            self._name = self._create()
+            self._fingerprint = current
+        return self._name
+
+    def _create(self) -> str:
         entries = contents()
         name = self._prefix + _digest(entries)[:24]
         target = self.directory / name

@@ -7,13 +7,14 @@ that tells the adapter to do the same. A tag is used rather than a label because
 any label.
 """
 
+import dataclasses
 import hashlib
 import io
 import os
 import posixpath
 import tarfile
 import tempfile
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any
 
@@ -63,25 +64,34 @@ def write(target: IO[bytes]) -> None:
     _write_archive(target, [NAME], config, [_host_layer()])
 
 
-def build(source: Path, name: str, settings: folder.Settings, target: IO[bytes], destination: str = "/") -> None:
-    """Like :func:`kubelet.images.folder.write`, with the host image's layer underneath."""
+def build(
+    source: Path,
+    name: str,
+    settings: folder.Settings,
+    target: IO[bytes],
+    destination: str = "/",
+    *,
+    base: folder.Base | None = None,
+    paths: Sequence[str] | None = None,
+) -> None:
+    """Like :func:`kubelet.images.folder.write`, on the host image, or on a ``base`` that is built on that."""
     destination = _resolve(posixpath.join("/", destination.lstrip("/")))
-    with tempfile.TemporaryFile() as one_layer_archive:
-        folder.write(source, name, settings, one_layer_archive, destination)
-        one_layer_archive.seek(0)
-        with tarfile.open(fileobj=one_layer_archive) as archive:
-            [manifest] = orjson.loads(_member(archive, "manifest.json").read())
-            config = orjson.loads(_member(archive, manifest["Config"]).read())
-            paths = orjson.dumps(sorted(_shadowing(source, destination, host.programs()))).decode()
-            config["config"]["Labels"] = (config["config"].get("Labels") or {}) | {_PATHS: paths}
-            layers = [_host_layer(), _member(archive, manifest["Layers"][0])]
-            _write_archive(target, [parse(name).tagged, marker(name)], config, layers)
-
-
-def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
-    file = archive.extractfile(name)
-    assert file is not None
-    return file
+    with tempfile.NamedTemporaryFile() as host_layer:
+        if base is None:
+            data = _host_layer().read()
+            host_layer.write(data)
+            host_layer.flush()
+            diff_id = "sha256:" + hashlib.sha256(data).hexdigest()
+            base = folder.Base({}, [diff_id], {diff_id: Path(host_layer.name)})
+        shadowing = set(_shadowing(source, destination, host.programs()))
+        if paths is not None:
+            shadowing &= {posixpath.join(destination, path) for path in paths}
+        labels = dict(base.config.get("Labels") or {})
+        labels[_PATHS] = orjson.dumps(sorted(shadowing.union(own_paths(labels)))).decode()
+        base = dataclasses.replace(base, config={**base.config, "Labels": labels})
+        tag = parse(name).tagged
+        folder.write(source, tag, settings, target, destination, base=base, paths=paths, aliases=[marker(name)])
+        target.flush()
 
 
 def _shadowing(source: Path, destination: str, programs: list[str]) -> Iterator[str]:

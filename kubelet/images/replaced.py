@@ -1,4 +1,4 @@
-"""Frees the images of a Docker engine whose last tag a load or a pull of ours has moved to another image.
+"""Frees the images of a Docker engine whose last tag a load, build or pull of ours has moved to another.
 
 The engine is the user's, so other untagged images are left alone. Ours get a tag below :data:`REPOSITORY`, which
 identifies them until their last container is gone.
@@ -29,10 +29,15 @@ async def replacing(engine: _Engine) -> AsyncIterator[list[str]]:
     yield names
     moved = _qualified(names)
     for image_id in [image_id for image_id, tags in before.items() if _qualified(tags) & moved]:
-        with suppress(NotFound, ImageNotFound):
-            if not _tags(await engine.call("inspect_image", image_id)):
-                await engine.call("tag", image_id, REPOSITORY, image_id.removeprefix("sha256:")[:12])
+        await mark(engine, image_id)
     await free(engine)
+
+
+async def mark(engine: _Engine, image_id: str) -> None:
+    """Leave an image whose tag we have moved to :func:`free`, unless it has another tag."""
+    with suppress(NotFound, ImageNotFound):
+        if not _tags(await engine.call("inspect_image", image_id)):
+            await engine.call("tag", image_id, REPOSITORY, image_id.removeprefix("sha256:")[:12])
 
 
 async def free(engine: _Engine) -> None:
@@ -50,10 +55,17 @@ async def _free(engine: _Engine, image_id: str, tags: list[str]) -> None:
     # The listing shows only the tags that match its filter.
     marks = [tag for tag in tags if tag.startswith(f"{REPOSITORY}:")]
     if set(_tags(await engine.call("inspect_image", image_id))).difference(marks):  # it has been loaded again
-        for mark in marks:
-            await engine.call("remove_image", mark)
+        await _unmark(engine, marks)
     elif marks and not await engine.call("containers", all=True, filters={"ancestor": image_id}):
-        await engine.call("remove_image", image_id, force=True)  # a pulled image still has its digest as a name
+        try:
+            await engine.call("remove_image", image_id, force=True)  # a pulled image still has its digest as a name
+        except RuntimeServiceError:  # another image is built on it, and takes it along when that goes
+            await _unmark(engine, marks)
+
+
+async def _unmark(engine: _Engine, marks: list[str]) -> None:
+    for tag in marks:
+        await engine.call("remove_image", tag)
 
 
 def _tags(entry: dict[str, Any]) -> list[str]:

@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property, partial
 from pathlib import Path
@@ -283,18 +283,38 @@ class Cluster:
         """Load images onto every node from archives, OCI layout directories, or the local docker or podman."""
         self._image("load", *images)
 
-    def build_image(self, folder: str | Path, tag: str, *, base: str = "", to: str = "/", cmd: str = "") -> None:
-        """Build an image from a directory without docker, like ``mk8s image build``.
+    def build_image(
+        self,
+        folder: str | Path,
+        tag: str,
+        *,
+        base: str = "",
+        to: str = "/",
+        cmd: str = "",
+        dockerfile: str | Path = "",
+        build_args: Mapping[str, str] | None = None,
+        target: str = "",
+        flags: Sequence[str] = (),
+    ) -> None:
+        """Build an image into every node, like ``mk8s image build``.
 
-        ``base`` is the image to start from, ``to`` the path in the image to copy the directory to, and ``cmd`` the
-        image's command.
+        ``dockerfile``, a path relative to ``folder``, is built by Docker, Podman or Buildah, with ``build_args`` and
+        up to the stage ``target``. Without it, the directory is copied to the path ``to`` in the image ``base``, and
+        ``cmd`` is the command. ``flags`` are further arguments, such as ``["--restart", "--", "--no-cache"]``.
         """
-        self._image("build", str(folder), f"--tag={tag}", f"--from={base}", f"--to={to}", f"--cmd={cmd}")
+        values = {"from": base, "to": "" if to == "/" else to, "cmd": cmd, "target": target}
+        values["file"] = str(Path(folder, dockerfile)) if dockerfile else ""
+        arguments = [f"--{flag}={value}" for flag, value in values.items() if value]
+        arguments += [f"--build-arg={name}={value}" for name, value in (build_args or {}).items()]
+        self._image("build", str(folder), f"--tag={tag}", *arguments, *flags)
 
     def _image(self, subcommand: str, *arguments: str) -> None:
         command, variables = self._mk8s()
         command += ["image", subcommand, f"--name={self.home.name}", *arguments]
         result = programs.run(command, env=variables, timeout=None)
+        if subcommand == "build":  # the builder's output, and warnings
+            print(result.output, end="")
+            print("" if result.code else result.stderr.decode(errors="replace"), end="", file=sys.stderr)
         if result.code:
             raise ClusterError(f"image {subcommand} {arguments[0]}: {result.errors}")
 

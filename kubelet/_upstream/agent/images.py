@@ -68,6 +68,8 @@ class LocalImages:
         """Answer a request for a manifest."""
         match = _RESOLVE.fullmatch(scope["path"]) if scope["method"] == "HEAD" else None
         try:
+            if match and f"{hostimage.PREFIX}{match[1]}" in hostimage.NAMES:
+                await self._images.image_status(hostimage.NAME)  # imports it again if the machine has changed
             digest = await self._images.manifest_digest(f"{hostimage.PREFIX}{match[1]}:{match[2]}") if match else ""
             if not digest:
                 await asgi.respond(send, 404)

@@ -7,7 +7,7 @@ from typing import Any
 
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
-from minik8s.kubelet.images import hostimage, replaced
+from minik8s.kubelet.images import host, hostimage, replaced
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
 
@@ -23,7 +23,7 @@ class DockerImages:
         self._engine = engine
         self._stand_in = os.environ.get("MK8S_HOST_IMAGE", "")
         self._host_lock = asyncio.Lock()
-        self._host_loaded = False
+        self._host_fingerprint = ""  # of the machine's files when the host image was loaded
 
     async def list_images(self) -> list[Image]:
         return [self._image(entry) for entry in await self._engine.call("images")]
@@ -68,15 +68,20 @@ class DockerImages:
         return details
 
     async def _ensure_host_image(self) -> None:
-        """Load the host image once per process, since the host's files may have changed, and again if it was pruned."""
+        """Load the host image once per process, and again if the host's files have changed or it was pruned."""
         async with self._host_lock:
-            if self._host_loaded and await self._find(hostimage.NAME) is not None:
+            fingerprint = host.fingerprint()
+            if fingerprint == self._host_fingerprint and await self._find(hostimage.NAME) is not None:
                 return
             archive = io.BytesIO()
             await asyncio.to_thread(hostimage.write, archive)
             archive.seek(0)
-            await self._engine.load(archive)
-            self._host_loaded = True
+            if self._host_fingerprint:
+                async with replaced.replacing(self._engine) as names:
+                    names += await self._engine.load(archive)
+            else:
+                await self._engine.load(archive)
+            self._host_fingerprint = fingerprint
 
     async def own_program_paths(self, image: str) -> list[str] | None:
         """Decide whether containers of ``image`` need the host's program directories (such as ``/usr``) bind-mounted,

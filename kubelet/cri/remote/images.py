@@ -5,10 +5,12 @@ import logging
 import platform
 import tempfile
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from functools import partial
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
+
+import orjson
 
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs
@@ -17,7 +19,7 @@ from minik8s.kubelet.cri.remote import _verbose, messages
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
-from minik8s.kubelet.images import folder, hostimage
+from minik8s.kubelet.images import folder, host, hostimage
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
 log = logging.getLogger(__name__)
@@ -39,7 +41,7 @@ class RemoteImages:
         self._connection = connection
         self._scratch = scratch
         self._build_lock = asyncio.Lock()
-        self._built: set[str] = set()
+        self._built: dict[str, str] = {}  # by name, the version that was imported
 
     async def list_images(self) -> list[Image]:
         images = [messages.image(i) for i in (await self._connection.call(pb.ListImagesRequest())).images]
@@ -51,7 +53,7 @@ class RemoteImages:
 
     async def image_status(self, image: str) -> Image | None:
         if image in HOST:
-            await self._build_and_import(hostimage.NAME, hostimage.write)
+            await self._build_and_import(hostimage.NAME, hostimage.write, host.fingerprint())
         return await self._image_status(image)
 
     async def _image_status(self, image: str) -> Image | None:
@@ -71,6 +73,15 @@ class RemoteImages:
             return None
         response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
         return hostimage.own_paths(_verbose.image_labels(response.info))
+
+    async def configuration(self, image: Image) -> dict[str, Any]:
+        """Return an image's OCI configuration."""
+        response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
+        return orjson.loads(response.info["info"])["imageSpec"]
+
+    async def export(self, image: Image, archive: str) -> None:
+        """Write an image to a file, with ``ctr``."""
+        await self._ctr("images", "export", "--skip-manifest-json", archive, image.id)
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         """Pull an image and return its id. An image that thereby loses its last tag is removed."""
@@ -113,20 +124,20 @@ class RemoteImages:
         if await self._image_status(PAUSE) is None:
             await self._build_and_import(PAUSE, _write_pause)
 
-    async def _build_and_import(self, name: str, write: Callable[[IO[bytes]], None]) -> None:
+    async def _build_and_import(self, name: str, write: Callable[[IO[bytes]], None], version: str = "") -> None:
         """Import the image ``name`` from the archive that ``write(file)`` produces.
 
-        This happens once per kubelet process, since the host files that the image is built from may have changed,
-        and again if the image has been removed.
+        This happens once per kubelet process, and again if ``version`` changes or the image has been removed.
         """
         async with self._build_lock:
-            if name in self._built and await self._image_status(name) is not None:
+            if self._built.get(name) == version and await self._image_status(name) is not None:
                 return
             with tempfile.NamedTemporaryFile(prefix="image-", dir=self._scratch) as archive:
                 await asyncio.to_thread(write, archive.file)
                 archive.flush()
-                await self.load(archive.name)
-            self._built.add(name)
+                async with self.replacing() if name in self._built else nullcontext():
+                    await self.load(archive.name)
+            self._built[name] = version
 
     async def _import(self, archive: str) -> str:
         """Import ``archive`` with ``ctr images import`` and return the command's output.
@@ -147,10 +158,13 @@ class RemoteImages:
         """Import an archive with ``ctr``, since CRI has no call for that; return the names of its images."""
         output = await self._import(archive)
         names = [line.split(" ")[1] for line in output.splitlines() if line.startswith("unpacking ")]
+        await self._await_listed(names)
+        return names
+
+    async def _await_listed(self, names: list[str]) -> None:
         for name in names:  # the CRI image list updates asynchronously
             if not await wait.until_async(partial(self._image_status, name), _LIST_UPDATE_SECONDS, 0.02):
-                raise RuntimeServiceError(f"containerd took {archive}, but does not show its images")
-        return names
+                raise RuntimeServiceError(f"containerd took {name}, but does not show it")
 
     @asynccontextmanager
     async def replacing(self) -> AsyncIterator[None]:
@@ -183,6 +197,7 @@ class RemoteImages:
         if not full:
             raise RuntimeServiceError(f"{new} has no tag")
         await self._ctr("images", "tag", "--force", name, full)
+        await self._await_listed([full])
         return full
 
     async def _ctr(self, *arguments: str) -> str:

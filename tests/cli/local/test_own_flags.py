@@ -3,14 +3,15 @@
 from minik8s.cli.root import run
 from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 
 
 def test_image_build_passes_its_user_to_the_image(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
     Home("default").create()
-    Home("default").spec_file.write_text("{}")
+    Spec("default").save(Home("default"))
     calls = []
-    monkeypatch.setattr(images, "run", lambda *arguments: calls.append(str(arguments)) or 0)
+    monkeypatch.setattr(images, "run", lambda *arguments, **_: calls.append(str(arguments)) or 0)
     assert run("image build", [str(tmp_path), "--tag=web", "--user=1234"]) == 0
     assert "--user=1234" in calls[0]
     assert run("image rm", ["web", "--user=1234"]) == 1

@@ -7,8 +7,8 @@ import pytest
 
 from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.criapi import ImageNotFound, Mount
-from minik8s.kubelet.images import folder
-from tests.kubelet.cri.conftest import IMAGE, RUNTIMES
+from minik8s.kubelet.images import folder, host
+from tests.kubelet.cri.conftest import BUSYBOX, IMAGE, RUNTIMES
 
 pytestmark = [
     pytest.mark.root,
@@ -58,3 +58,27 @@ async def test_image_label_alone_does_not_mount_host_programs(node, tmp_path):
     finally:
         await node.runtime.remove_container(container)
         await node.images.remove_image(name)
+
+
+async def test_a_new_container_of_the_host_image_has_the_machines_present_files(node, monkeypatch):
+    sandbox = await node.sandbox()
+    assert await node.output(sandbox, "cat /etc/mk8s-new 2>&- || echo none", image=IMAGE) == "none"
+    monkeypatch.setitem(host._FILES, "etc/mk8s-new", "installed")
+    monkeypatch.setattr(host, "fingerprint", lambda: "changed")
+    assert await node.output(sandbox, "cat /etc/mk8s-new", image=IMAGE) == "installed"
+
+
+@pytest.mark.parametrize("base", [IMAGE, BUSYBOX])
+async def test_an_image_builds_on_one_that_the_engine_has(node, tmp_path, base):
+    names = [f"tests.example/step{step}:{os.getpid()}" for step in range(2)]
+    try:
+        for step, (name, parent) in enumerate(zip(names, [base, names[0]], strict=True)):
+            (tmp_path / f"app{step}").mkdir()
+            (tmp_path / f"app{step}/{step}").write_text(f"file{step}")
+            flags = [f"--tag={name}", f"--from={parent}", "--to=/usr/local/app", f"--env=STEP{step}=set"]
+            assert await asyncio.to_thread(images, [node.engine.place, "build", f"{tmp_path}/app{step}", *flags]) == 0
+        script = "cat /usr/local/app/*; echo $STEP0$STEP1"
+        assert await node.output(await node.sandbox(), script, image=names[1]) == "file0file1setset"
+    finally:
+        for name in reversed(names):
+            await node.images.remove_image(name)

@@ -1,4 +1,5 @@
 import io
+from functools import partial
 
 import pytest
 
@@ -46,3 +47,33 @@ def test_the_host_image_is_reproducible():
     hostimage.write(first)
     hostimage.write(second)
     assert first.getvalue() == second.getvalue() != b""
+
+
+def test_the_fingerprint_changes_with_the_contents_and_not_otherwise(tmp_path):
+    etc = tmp_path / "etc"
+    (etc / "alternatives").mkdir(parents=True)
+    (etc / "ssl/certs").mkdir(parents=True)
+    changes = [
+        lambda: (etc / "alternatives/java").symlink_to("/usr/bin/java-17"),
+        lambda: (etc / "ssl/certs/ca-certificates.crt").write_text("one CA"),
+        lambda: (etc / "ssl/certs/ca-certificates.crt").write_text("a second CA"),
+        lambda: (etc / "java-17-openjdk").mkdir(),
+        lambda: (tmp_path / "lib32").symlink_to("usr/lib32"),
+    ]
+    for change in changes:
+        before = host.fingerprint(tmp_path)
+        (etc / "shadow").write_text(before)
+        assert host.fingerprint(tmp_path) == before
+        change()
+        assert host.fingerprint(tmp_path) != before
+
+
+def test_the_host_layer_follows_the_machine_and_keeps_the_old_one(tmp_path, monkeypatch):
+    (tmp_path / "etc/alternatives").mkdir(parents=True)
+    monkeypatch.setattr(host, "contents", partial(host.contents, tmp_path))
+    monkeypatch.setattr(host, "fingerprint", partial(host.fingerprint, tmp_path))
+    layer = host.HostLayer(tmp_path / "layers")
+    old = layer.directory / layer.name
+    (tmp_path / "etc/alternatives/java").symlink_to("/usr/bin/java-17")
+    assert (layer.directory / layer.name / "etc/alternatives/java").is_symlink()
+    assert not list((old / "etc/alternatives").iterdir())

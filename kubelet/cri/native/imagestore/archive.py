@@ -12,8 +12,9 @@ import posixpath
 import re
 import stat
 import tarfile
+import tempfile
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,9 +22,17 @@ from typing import Any, NamedTuple, Protocol
 
 import orjson
 
-from minik8s.kubelet.cri.native.imagestore._platforms import platform_of
-from minik8s.kubelet.cri.native.imagestore.manifest import MAX_DOCUMENT, Blob, InvalidImage, document, hexadecimal
-from minik8s.kubelet.cri.native.imagestore.registry import INDEXES, MANIFESTS, DigestMismatch, choose
+from minik8s.kubelet.cri.native.imagestore._platforms import find_manifest, platform_of
+from minik8s.kubelet.cri.native.imagestore.manifest import (
+    MAX_DOCUMENT,
+    Blob,
+    InvalidImage,
+    configuration,
+    document,
+    hexadecimal,
+    manifest,
+)
+from minik8s.kubelet.cri.native.imagestore.registry import INDEXES, MANIFESTS, DigestMismatch, Registry, choose
 from minik8s.kubelet.cri.native.imagestore.unpack import Budget, Member, open_stream
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
@@ -94,12 +103,33 @@ class Tar:
         raise InvalidImage(f"it has more than {_MAX_ENTRIES} entries")
 
     def open(self, name: str) -> tuple[int, int, int] | None:
+        file = self._resolve(name)
+        return (os.open(self._path, os.O_RDONLY | os.O_CLOEXEC), *self._ranges[file]) if file else None
+
+    def _resolve(self, name: str) -> str:
+        """Return the regular file that a name leads to, or an empty string."""
         name = posixpath.normpath(name)
         for _ in range(_MAX_LINKS):
             if name in self._ranges:
-                return os.open(self._path, os.O_RDONLY | os.O_CLOEXEC), *self._ranges[name]
+                return name
             name = self._links.get(name, "")
-        return None
+        return ""
+
+    def write_without(self, names: Iterable[str], target: str) -> None:
+        """Write a tar of the files and links, without the files that these names lead to."""
+        omitted = {self._resolve(name) for name in names}
+        with open(self._path, "rb") as source, tarfile.open(target, "w") as copy:
+            for name, (offset, size) in self._ranges.items():
+                if name not in omitted:
+                    entry = tarfile.TarInfo(name)
+                    entry.size = size
+                    source.seek(offset)
+                    copy.addfile(entry, source)
+            for name, destination in self._links.items():
+                entry = tarfile.TarInfo(name)
+                entry.type = tarfile.LNKTYPE
+                entry.linkname = destination
+                copy.addfile(entry)
 
 
 class ArchivedImage(NamedTuple):
@@ -159,7 +189,7 @@ class Archive:
 
     async def blob(self, blob: Blob, file: Path) -> None:
         """Copy a blob to ``file``, verifying its size and, where the format has one, its digest."""
-        location = self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
+        location = self._location(blob)
         opened_file = self._files.open(location.name)
         if opened_file is None:
             raise InvalidImage(f"the archive lacks {blob.digest}")
@@ -176,13 +206,20 @@ class Archive:
 
     def omits(self, blob: Blob) -> bool:
         """Return whether the archive leaves a blob out, as it may a layer that the store has."""
-        location = self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
-        opened_file = self._files.open(location.name)
+        opened_file = self._files.open(self._location(blob).name)
         if opened_file is not None:
             os.close(opened_file[0])
         return opened_file is None
 
+    def write_without(self, blobs: Iterable[Blob], target: str) -> None:
+        """Write a copy of this archive, which must be a tar, that omits these blobs."""
+        assert isinstance(self._files, Tar)
+        self._files.write_without([self._location(blob).name for blob in blobs], target)
+
     # Archive contents
+
+    def _location(self, blob: Blob) -> _BlobLocation:
+        return self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
 
     def _document(self, name: str) -> bytes | None:
         opened_file = self._files.open(name)
@@ -256,6 +293,18 @@ class Archive:
         descriptor, _offset, size = opened_file
         os.close(descriptor)
         return {"digest": digest, "size": size}
+
+
+async def layers_of(source: Archive | Registry, digest: str, scratch: Path) -> dict[str, Blob]:
+    """Return the layers of the image with this manifest digest, by diff id. ``scratch`` is a temporary directory."""
+    _digest, data, _lacks_platform = await find_manifest(source.manifest, digest)
+    described = manifest(data)
+    if described.config.size > MAX_DOCUMENT:
+        raise InvalidImage(f"the image's configuration is larger than {MAX_DOCUMENT} bytes")
+    with tempfile.TemporaryDirectory(dir=scratch) as folder:
+        await source.blob(described.config, Path(folder, "config"))
+        _settings, diff_ids = configuration(Path(folder, "config").read_bytes(), len(described.layers))
+    return dict(zip(diff_ids, described.layers, strict=True))
 
 
 def _names(annotations: object) -> tuple[str, ...]:

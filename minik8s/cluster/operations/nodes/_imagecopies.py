@@ -1,6 +1,7 @@
 """The part of ``mk8s image`` that tells the other machines about a loaded, built or removed image."""
 
 import asyncio
+import contextlib
 import shutil
 import sys
 from pathlib import Path
@@ -18,8 +19,11 @@ from minik8s.kubeclient import ApiError, Client, Config, TransportError
 _PARALLEL = 4
 
 
-async def share(home: Home, spec: Spec, archive: Archive, file: Path) -> int:
-    """List and keep an archive, and send it to the Ready nodes. Return an exit code, which is 1 if one failed."""
+async def share(home: Home, spec: Spec, archive: Archive, file: Path, thin: Path | None = None) -> int:
+    """List and keep an archive, and send it to the Ready nodes. Return an exit code, which is 1 if one failed.
+
+    ``thin`` is a copy that omits layers. A node that need not keep the archive gets the whole only if it refuses that.
+    """
     if shortage := diskspace.shortage(sharedimages.folder(home), file.stat().st_size):
         raise ClusterError(f"only this machine has the image, since its archive does not fit: {shortage}")
     async with _admin(home) as client:
@@ -35,14 +39,23 @@ async def share(home: Home, spec: Spec, archive: Archive, file: Path) -> int:
         turns = asyncio.Semaphore(_PARALLEL)
         progress = Progress()
 
+        async def send_smallest(node: str) -> Path:
+            if thin and node not in keeping:
+                with contextlib.suppress(ClusterError):
+                    await sharedimages.send(client, node, archive, thin, keep=False)
+                    return thin
+            await sharedimages.send(client, node, archive, file, keep=node in keeping)
+            return file
+
         async def send_to(node: str) -> bool:
             try:
                 async with turns:
-                    await sharedimages.send(client, node, archive, file, keep=node in keeping)
+                    sent = await send_smallest(node)
             except ClusterError as error:
                 print(f"error: {node} lacks the image: {error}", file=sys.stderr)
                 return False
-            progress.done(f"copied it to {node}")
+            part = f", which needed only {sent.stat().st_size / 1e6:.1f} MB" if sent == thin else ""
+            progress.done(f"copied it to {node}{part}")
             return True
 
         if ready:

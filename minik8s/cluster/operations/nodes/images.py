@@ -1,22 +1,26 @@
 """Manages a cluster's images, in the native runtime's store, its containerd or the Docker engine.
 
 ``kubelet.cri.imagecommand`` does the work. This module selects the store, and exports images from the user's
-engine with ``docker save`` or ``podman save``, like ``kind load docker-image``.
+builder (:mod:`._builders`), like ``kind load docker-image``.
 """
 
 import asyncio
+import contextlib
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import IO
+from typing import IO, NamedTuple
+
+import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.machines.sharedimages import Archive
-from minik8s.cluster.operations.nodes import _imagecopies, membership
+from minik8s.cluster.operations.nodes import _builders, _imagecopies, membership
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
@@ -27,6 +31,15 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import diskspace, programs
 
 ENGINES = ("docker", "podman")
+_COMMAND = (sys.executable, "-P", "-m", "minik8s.kubelet.cri.imagecommand")
+
+
+class Loaded(NamedTuple):
+    """An image that the cluster has got: its full name, and the digests by which a container's status may name it."""
+
+    name: str
+    digests: list[str]
+    on_host: bool
 
 
 def store_flags(home: Home) -> list[str]:
@@ -37,10 +50,11 @@ def store_flags(home: Home) -> list[str]:
     return [f"--engine={spec.runtime_endpoint(home)}"]
 
 
-def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
+def run(home: Home, *arguments: str, stdin: int | None = None, loaded: list[Loaded] | None = None) -> int:
     """Run ``kubelet.cri.imagecommand`` on the cluster's image stores, with inherited output. Return its exit code.
 
     On a control plane that other machines have joined or can join, ``load`` and ``build`` also give them the image.
+    They append their images to ``loaded``.
     """
     spec = provider_of(home).spec
     verb = arguments[0]
@@ -48,11 +62,14 @@ def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
         if verb in ("load", "build"):
             print("warning: only this machine gets the image; for all, run this on a control plane", file=sys.stderr)
     elif verb in ("load", "build", "rm") and _shares_images(home, spec):
+        if verb != "rm":
+            return _run_and_share(home, spec, arguments, stdin, loaded)
         with tempfile.NamedTemporaryFile("r", prefix="mk8s-image-names.") as record:
-            if verb == "rm":
-                return _remove_and_withdraw(home, arguments, record)
-            return _run_and_share(home, spec, arguments, stdin, record)
-    return _run_here(home, arguments, stdin)
+            return _remove_and_withdraw(home, arguments, record)
+    if loaded is None:
+        return _run_here(home, arguments, stdin)
+    with _reporting(loaded) as (report_flag, _reported):
+        return _run_here(home, (report_flag, *arguments), stdin)
 
 
 def _shares_images(home: Home, spec: Spec) -> bool:
@@ -76,26 +93,46 @@ def _remove_and_withdraw(home: Home, arguments: tuple[str, ...], record: IO[str]
     return code
 
 
-def _run_and_share(home: Home, spec: Spec, arguments: tuple[str, ...], stdin: int | None, record: IO[str]) -> int:
+def _run_and_share(
+    home: Home, spec: Spec, arguments: tuple[str, ...], stdin: int | None, loaded: list[Loaded] | None
+) -> int:
     verb, *flags, source = arguments
-    command = (f"--record={record.name}", verb, *flags)
-    with failure.explained(home), tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
+    with (
+        failure.explained(home),
+        tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy,
+        tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as thin,
+    ):
         file = Path(source if os.path.isfile(source) and source != "/dev/stdin" else copy.name)
-        if verb == "build":
-            code = _run_here(home, (*command, source), None)
-            code = code or _run_on(home, store_flags(home), (verb, f"--output={file}", *flags, source), None)
+        if verb == "build":  # first, since the build may replace its own base
+            if code := _run_on(home, store_flags(home), (verb, f"--output={file}", *flags, source), None):
+                return code
         else:
             if file == Path(copy.name):
                 _spool(source, stdin, copy)
             if shortage := diskspace.shortage(home.path / "nodes", 2 * file.stat().st_size):
                 raise ClusterError(f"nothing was loaded, since the image and its archive do not fit: {shortage}")
-            code = _run_here(home, (*command, str(file)), None)
-        if code:
-            return code
+            source = str(file)
+        if spec.runtime == "native":  # other machines probably have the layers that this one has
+            _ask(home, "thin", f"--output={thin.name}", "--", str(file))
+        with _reporting(loaded) as (report_flag, reported):
+            if code := _run_here(home, (report_flag, verb, *flags, source), None):
+                return code
         tags = [flag.removeprefix("--tag=") for flag in flags if flag.startswith("--tag=") and verb == "load"]
-        names = sorted(set(record.read().split()))
-        archive = Archive(os.urandom(8).hex(), names, "".join(tags), "--from=mk8s.local/host" in flags)
-        return asyncio.run(_imagecopies.share(home, spec, archive, file))
+        names = sorted({image.name for image in reported})
+        archive = Archive(os.urandom(8).hex(), names, "".join(tags), any(image.on_host for image in reported))
+        thin_file = Path(thin.name) if os.path.getsize(thin.name) else None
+        return asyncio.run(_imagecopies.share(home, spec, archive, file, thin_file))
+
+
+@contextlib.contextmanager
+def _reporting(loaded: list[Loaded] | None) -> Iterator[tuple[str, list[Loaded]]]:
+    """Yield a ``--report`` flag, and a list that has the reported images after the block. ``loaded`` gets them too."""
+    reported: list[Loaded] = []
+    with tempfile.NamedTemporaryFile("rb", prefix="mk8s-image-report.") as report:
+        yield f"--report={report.name}", reported
+        reported += [Loaded(**orjson.loads(line)) for line in report]
+    if loaded is not None:
+        loaded += reported
 
 
 def _spool(source: str, stdin: int | None, copy: IO[bytes]) -> None:
@@ -137,14 +174,18 @@ def _run_here(home: Home, arguments: tuple[str, ...], stdin: int | None) -> int:
 
 def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int | None) -> int:
     sys.stdout.flush()
-    command = [sys.executable, "-P", "-m", "minik8s.kubelet.cri.imagecommand", *store, *arguments]
+    command = [*_COMMAND, *store, *arguments]
+    return _as_store_owner(home, lambda: programs.run_attached(command, stdin=stdin, env=control.environment())).code
 
-    def work() -> int:
-        return programs.run_attached(command, stdin=stdin, env=control.environment()).code
 
-    if not provider_of(home).spec.rootless:
-        return work()
-    return rootless.inside(home, work)
+def _ask(home: Home, *arguments: str) -> str:
+    """Run a step that only saves copying, and return its output. The load that follows reports any failure."""
+    command = [*_COMMAND, *store_flags(home), *arguments]
+    return _as_store_owner(home, lambda: programs.run(command, env=control.environment(), timeout=None)).output
+
+
+def _as_store_owner(home: Home, work: Callable[[], programs.Result]) -> programs.Result:
+    return rootless.inside(home, work) if provider_of(home).spec.rootless else work()
 
 
 def show_cache() -> int:
@@ -170,44 +211,94 @@ def can_only_be_a_file(source: str) -> bool:
     return source.startswith(("-", ".", "/")) or source.endswith((".tar", ".gz", ".tgz", ".zst"))
 
 
-def load(home: Home, source: str, tag: str = "") -> int:
-    """Load an image into the cluster and return an exit code.
+def load(home: Home, source: str, tag: str = "", *, loaded: list[Loaded] | None = None) -> int:
+    """Load an image into the cluster and return an exit code. ``loaded`` is as for :func:`run`.
 
-    ``source`` is an archive, an OCI layout directory, ``-`` for standard input, or an image name in Docker or Podman.
+    ``source`` is an archive, an OCI layout directory, ``-`` for standard input, or an image name in Docker, Podman or
+    Buildah.
     """
     tag_flags = [f"--tag={tag}"] if tag else []
     if source == "-":
-        return run(home, "load", *tag_flags, "--", "/dev/stdin")
+        return run(home, "load", *tag_flags, "--", "/dev/stdin", loaded=loaded)
     if os.path.exists(source):
-        return run(home, "load", *tag_flags, "--", os.path.abspath(source))
+        return run(home, "load", *tag_flags, "--", os.path.abspath(source), loaded=loaded)
     if can_only_be_a_file(source):
         raise ClusterError(f"{source}: there is no such file")
-    provider = provider_of(home)
-    spec = provider.spec
-    engine = "docker" if not tag and provider.has_image(source) else _engine_with(source)
-    is_loaded = engine == spec.runtime and not tag and not selection.nodes_with(spec, "kubelet")
-    if is_loaded and not _shares_images(home, spec):
-        print(f"{source}: the cluster's nodes use this engine and have it already")
-        return 0
-    with subprocess.Popen([engine, "save", source], stdout=subprocess.PIPE) as saving:
+    if not tag and provider_of(home).has_image(source):
+        _adopt(home, source, loaded)
+    else:
+        builder, image = _builders.having(source)
+        if tag or not _adopt(home, source, loaded, f"--id={image.id}"):
+            return _copy(home, builder, source, image, tag_flags, loaded)
+    print(f"{source}: the cluster's nodes use this engine and have it already")
+    return 0
+
+
+@contextlib.contextmanager
+def building(
+    home: Home, context: str, tag: str, flags: Sequence[str], *, loaded: list[Loaded] | None = None
+) -> Iterator[int]:
+    """Build a Dockerfile with the user's builder, which gets ``flags``, load the image, and yield an exit code.
+
+    The image that thereby loses its last name is removed from the builder after the block, since that can be slow.
+    """
+    provider_of(home)  # fails before a long build if there is no such cluster
+    builder, refusals = _builders.choose()
+    print(f"building with {builder.program}", *(f"({refusal})" for refusal in refusals), file=sys.stderr, flush=True)
+    old = builder.find(tag)
+    if code := builder.build(context, tag, flags):
+        raise ClusterError(f"{builder.program} build failed with exit code {code}; the cluster's images are unchanged")
+    image = builder.inspect(tag)
+    replaced = old.id if old and old.id != image.id else ""
+    if _adopt(home, tag, loaded, f"--id={image.id}", f"--replaces={replaced}"):
+        print(f"built {tag} in the engine of the cluster's nodes")
+        yield 0
+        return
+    try:
+        yield _copy(home, builder, tag, image, [f"--tag={tag}"], loaded)
+    finally:
+        if replaced:
+            builder.remove_if_unnamed(replaced)
+
+
+def _has_one_store(home: Home, spec: Spec) -> bool:
+    """Return whether an image has to reach only the store of :func:`store_flags`."""
+    is_shared = machine.is_control_plane(spec) and _shares_images(home, spec)
+    return not is_shared and not selection.nodes_with(spec, "kubelet")
+
+
+def _adopt(home: Home, name: str, loaded: list[Loaded] | None, *flags: str) -> bool:
+    """Return whether all nodes have an image already, because they run on the engine of its builder."""
+    spec = provider_of(home).spec
+    if spec.runtime != "docker" or not _has_one_store(home, spec):
+        return False
+    with _reporting(loaded) as (report_flag, reported):
+        _ask(home, report_flag, "adopt", *flags, "--", name)
+    return bool(reported)
+
+
+def _copy(
+    home: Home,
+    builder: _builders.Docker,
+    name: str,
+    image: _builders.LocalImage,
+    flags: list[str],
+    loaded: list[Loaded] | None,
+) -> int:
+    """Load an image from a builder, without the layers that the cluster has if both allow that."""
+    spec = provider_of(home).spec
+    # Builders cannot name a directory with a colon.
+    if (
+        builder.can_omit_layers
+        and spec.runtime == "native"
+        and _has_one_store(home, spec)
+        and ":" not in str(home.path)
+    ):
+        with failure.explained(home), tempfile.TemporaryDirectory(dir=home.path, prefix=".image.") as layout:
+            builder.export(name, Path(layout), set(_ask(home, "held", *image.diff_ids).split()))
+            return run(home, "load", *flags, "--", layout, loaded=loaded)
+    with subprocess.Popen(builder.save_command(name), stdout=subprocess.PIPE) as saving:
         assert saving.stdout is not None
-        code = run(home, "load", *tag_flags, "--", "/dev/stdin", stdin=saving.stdout.fileno())
+        code = run(home, "load", *flags, "--", "/dev/stdin", stdin=saving.stdout.fileno(), loaded=loaded)
         saving.stdout.close()  # or it would block forever on a reader that has exited
         return code or saving.wait()
-
-
-def _engine_with(name: str) -> str:
-    """Return the first local container engine that has the image. Raises ClusterError if none does."""
-    refusals = []
-    for engine in ENGINES:
-        if shutil.which(engine) is None:
-            continue
-        inspection = programs.run([engine, "image", "inspect", name])
-        if inspection.code == 0:
-            return engine
-        refusals.append(f"{engine} says: {inspection.last_error}")
-    if not refusals:
-        raise ClusterError(
-            f"{name}: there is no such file, and neither docker nor podman is installed to look for an image"
-        )
-    raise ClusterError(f"{name}: there is no such file or image; {'; '.join(refusals)}")

@@ -1,0 +1,62 @@
+"""What ``mk8s image build`` hands to a builder, and what it refuses."""
+
+import pytest
+
+from minik8s.cli.root import run
+from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+FAILING_BUILDER = """#!/bin/sh
+[ "$1" = version ] && exit 0
+[ "$1" = build ] && printf '%s\\n' "$@"
+exit 3
+"""
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("PATH", str(tmp_path))
+    Home("default").create()
+    Spec("default").save(Home("default"))
+    (tmp_path / "my app").mkdir()
+    (tmp_path / "my app/Dockerfile").touch()
+    monkeypatch.chdir(tmp_path)
+
+
+def test_the_first_builder_that_works_gets_the_flags(tmp_path, capfd):
+    for name, script in (("docker", "#!/bin/sh\necho no daemon >&2; exit 1"), ("buildah", FAILING_BUILDER)):
+        (tmp_path / name).write_text(script)
+        (tmp_path / name).chmod(0o755)
+    flags = ["-f", "my app/Dockerfile", "-t", "a:1", "--build-arg", "A=b c,d", "--target", "test", "--", "--no-cache"]
+    assert run("image build", ["my app", *flags]) == 1
+    output, errors = capfd.readouterr()
+    file = f"--file={tmp_path}/my app/Dockerfile"
+    passed = [file, "--build-arg=A=b c,d", "--target=test", "--no-cache"]
+    assert output.splitlines() == ["build", "--layers", "--tag=a:1", *passed, "my app"]
+    assert "building with buildah (docker says: no daemon)" in errors
+    assert "buildah build failed with exit code 3" in errors
+
+
+@pytest.mark.parametrize(
+    ("flags", "complaint"),
+    [
+        (["-f", "my app/Dockerfile"], "use --from IMAGE in place of -f"),
+        (["-f", "Dockerfile"], "use -f 'my app/Dockerfile'"),
+        (["-f", "my app/Dockerfile", "--cmd=x"], "--cmd does not go with -f"),
+        (["--target=test"], "add -f Dockerfile"),
+        (["--", "--no-cache"], "need -f Dockerfile"),
+        (["other"], "one directory"),
+        (["--restart"], "is not running"),
+    ],
+)
+def test_a_build_that_cannot_work_says_what_to_do(capsys, flags, complaint):
+    assert run("image build", ["my app", "-t", "a:1", *flags]) == 1
+    assert complaint in capsys.readouterr().err
+
+
+def test_a_dockerfile_that_is_not_read_is_named_with_its_command(monkeypatch, capsys):
+    monkeypatch.setattr(images, "run", lambda *arguments, loaded: 0)
+    assert run("image build", ["-t", "a:1", "--name=default", "--", "my app"]) == 0
+    assert "run: mk8s image build 'my app' -f 'my app/Dockerfile' -t a:1 --name=default\n" in capsys.readouterr().err

@@ -1,0 +1,35 @@
+import pytest
+
+from minik8s.cli.local import _outdated
+from minik8s.kubelet.images.reference import parse
+
+CURRENT = {"docker.io/library/shop:1": ["sha256:aaaa", "sha256:bbbb"]}
+
+
+@pytest.mark.parametrize(
+    "name", ["shop", "shop:1", "team/shop", "docker.io/shop:1", "index.docker.io/a/b", "localhost/a", "host:5000/a"]
+)
+def test_names_are_completed_as_by_the_kubelet(name):
+    assert _outdated.full_name(name) == str(parse(name))
+
+
+@pytest.mark.parametrize(
+    ("image", "image_id", "is_old"),
+    [
+        ("shop:1", "sha256:cccc", True),
+        ("shop:1", "docker://sha256:aaaa", False),
+        ("shop:1", "docker.io/library/shop@sha256:bbbb", False),
+        ("shop:1", "", False),
+        ("shop:2", "sha256:cccc", False),
+        ("shop:1@sha256:cccc", "sha256:cccc", False),
+    ],
+)
+def test_a_container_is_outdated_if_its_name_now_means_another_image(image, image_id, is_old):
+    pod = {
+        "metadata": {},
+        "spec": {"containers": [{"name": "main", "image": image}]},
+        "status": {"containerStatuses": [{"name": "main", "imageID": image_id}]},
+    }
+    assert bool(_outdated.old_images(pod, CURRENT)) == is_old
+    pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    assert not _outdated.old_images(pod, CURRENT)
