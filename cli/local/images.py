@@ -16,7 +16,7 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
-from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubeclient import ApiError, ConfigError, TransportError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ImageBuildOptions, ImageCacheOptions, ImageLoadOptions, ImageOptions
@@ -140,7 +140,7 @@ async def _settle(
         current.setdefault(image.name, []).extend(image.digests)
     try:
         return await _outdated.settle(provider.kubeconfig, current, restart=options.restart) or code
-    except (ApiError, TransportError, OSError) as error:
+    except (ApiError, ConfigError, TransportError, OSError) as error:
         if options.restart:
             raise CliError(f"the cluster has the image, but the restart failed: {error}") from None
         print(f"warning: cannot tell which workloads run an old image: {error}", file=sys.stderr)

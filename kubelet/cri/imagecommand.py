@@ -210,6 +210,8 @@ class _ContainerdBackend:
                 if len(loaded) != 1:
                     raise RuntimeServiceError(f"--tag names one image, and the archive has {len(loaded)}")
                 loaded = [await self._images.tag(loaded[0], tag)]
+        for name in loaded:
+            await self._images.await_current(name)
         return loaded
 
     async def base(self, image: Image) -> folder.Base:
@@ -272,7 +274,7 @@ async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory(dir=options.store, prefix=".build.") as scratch:
         base = await _base(images, options, Path(scratch))
         on_host = options.base in hostimage.NAMES or (base is not None and base.on_host)
-        if options.base:
+        if base or on_host:
             _check_program_directories(options, paths, on_host=on_host)
         settings = folder.Settings(options.entrypoint, options.cmd, options.env, options.workdir, options.user, on_host)
         write = hostimage.build if on_host and options.engine and not options.output else folder.write

@@ -47,6 +47,8 @@ def test_a_dockerfile_is_built_run_and_edited(builder):
         await_answer(user, "Welcome")
         eventually(lambda: layers(user) == first_layers, "the old layer is gone", 120)
         assert len(user.run(f"{builder} images --quiet --all").split()) == len(first_images)
+        if builder == "buildah":
+            assert "copying 0 of 4 layers" in user.run("mk8s image load shop:1")
 
         images = user.run("mk8s image ls")
         failure = user.run("mk8s image build . -f Dockerfile -t shop:1 --target nowhere", code=1)

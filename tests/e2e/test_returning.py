@@ -60,6 +60,8 @@ def test_a_worker_gets_images_and_keeps_its_volume_through_a_new_address_an_expi
 
     for script in ("echo old", "echo new"):
         assert "copied it to worker" in build(first, "other:1", tmp_path, script)
+    on_top = ("image", "build", str(tmp_path / "app"), "--tag=other:1", "--from=app:1", "--to=/more")
+    assert "copied it to worker, which needed only" in mk8s(first, *on_top)
     assert len(archives(first)) == 2
     mk8s(first, "image", "rm", "docker.io/library/other:1")
     assert len(archives(first)) == 1

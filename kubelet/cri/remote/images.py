@@ -81,7 +81,9 @@ class RemoteImages:
 
     async def export(self, image: Image, archive: str) -> None:
         """Write an image to a file, with ``ctr``."""
-        await self._ctr("images", "export", "--skip-manifest-json", archive, image.id)
+        await self._ctr(
+            "images", "export", "--skip-manifest-json", archive, [*image.repo_tags, *image.repo_digests, image.id][0]
+        )
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         """Pull an image and return its id. An image that thereby loses its last tag is removed."""
@@ -158,13 +160,22 @@ class RemoteImages:
         """Import an archive with ``ctr``, since CRI has no call for that; return the names of its images."""
         output = await self._import(archive)
         names = [line.split(" ")[1] for line in output.splitlines() if line.startswith("unpacking ")]
-        await self._await_listed(names)
-        return names
-
-    async def _await_listed(self, names: list[str]) -> None:
         for name in names:  # the CRI image list updates asynchronously
             if not await wait.until_async(partial(self._image_status, name), _LIST_UPDATE_SECONDS, 0.02):
-                raise RuntimeServiceError(f"containerd took {name}, but does not show it")
+                raise RuntimeServiceError(f"containerd took {archive}, but does not show its images")
+        return names
+
+    async def await_current(self, name: str) -> None:
+        """Wait until CRI shows the image that a full name stands for, and no longer the one that it replaced."""
+        manifest = orjson.loads(await self._ctr("content", "get", await self.manifest_digest(name)))
+        image_id = manifest.get("config", {}).get("digest")  # an index does not tell
+
+        async def is_current() -> bool:
+            image = await self._image_status(name)
+            return image is not None and image_id in (None, image.id)
+
+        if not await wait.until_async(is_current, _LIST_UPDATE_SECONDS, 0.02):
+            raise RuntimeServiceError(f"containerd took {name}, but does not show it")
 
     @asynccontextmanager
     async def replacing(self) -> AsyncIterator[None]:
@@ -197,7 +208,6 @@ class RemoteImages:
         if not full:
             raise RuntimeServiceError(f"{new} has no tag")
         await self._ctr("images", "tag", "--force", name, full)
-        await self._await_listed([full])
         return full
 
     async def _ctr(self, *arguments: str) -> str:

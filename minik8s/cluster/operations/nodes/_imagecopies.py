@@ -22,7 +22,7 @@ _PARALLEL = 4
 async def share(home: Home, spec: Spec, archive: Archive, file: Path, thin: Path | None = None) -> int:
     """List and keep an archive, and send it to the Ready nodes. Return an exit code, which is 1 if one failed.
 
-    ``thin`` is a copy that omits layers. A node that need not keep the archive gets the whole only if it refuses that.
+    ``thin`` is a copy that omits layers. A worker gets the whole only if it refuses that.
     """
     if shortage := diskspace.shortage(sharedimages.folder(home), file.stat().st_size):
         raise ClusterError(f"only this machine has the image, since its archive does not fit: {shortage}")
@@ -36,11 +36,13 @@ async def share(home: Home, spec: Spec, archive: Archive, file: Path, thin: Path
             return 0
         _keep(home, archive, file)
         ready = [meta.name(node) for node in nodes if meta.condition_is_true(node, "Ready")]
+        # Another runtime may take an archive that omits layers, and fail only when a container starts.
+        native = {meta.name(node) for node in nodes if _runtime(node) == "native"}
         turns = asyncio.Semaphore(_PARALLEL)
         progress = Progress()
 
         async def send_smallest(node: str) -> Path:
-            if thin and node not in keeping:
+            if thin and node in native and node not in keeping:
                 with contextlib.suppress(ClusterError):
                     await sharedimages.send(client, node, archive, thin, keep=False)
                     return thin
@@ -73,6 +75,11 @@ async def withdraw(home: Home, names: list[str]) -> None:
             await _replace(client, home, names, None)
         except (ApiError, TransportError) as error:
             _warn(f"machines that join still get the image ({error})")
+
+
+def _runtime(node: meta.Object) -> str:
+    info = (node.get("status") or {}).get("nodeInfo") or {}
+    return info.get("containerRuntimeVersion", "").partition("://")[0]
 
 
 def _admin(home: Home) -> Client:

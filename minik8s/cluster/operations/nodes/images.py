@@ -295,8 +295,12 @@ def _copy(
         and ":" not in str(home.path)
     ):
         with failure.explained(home), tempfile.TemporaryDirectory(dir=home.path, prefix=".image.") as layout:
-            builder.export(name, Path(layout), set(_ask(home, "held", *image.diff_ids).split()))
+            held = set(_ask(home, "held", *image.diff_ids).split())
+            layers = set(image.diff_ids)
+            print(f"copying {len(layers - held)} of {len(layers)} layers from {builder.program}", file=sys.stderr)
+            builder.export(name, Path(layout), held)
             return run(home, "load", *flags, "--", layout, loaded=loaded)
+    print(f"copying the image from {builder.program}", file=sys.stderr)
     with subprocess.Popen(builder.save_command(name), stdout=subprocess.PIPE) as saving:
         assert saving.stdout is not None
         code = run(home, "load", *flags, "--", "/dev/stdin", stdin=saving.stdout.fileno(), loaded=loaded)
