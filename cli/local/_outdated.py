@@ -40,7 +40,8 @@ def full_name(image: str) -> str:
     """Return an image's name with its registry and tag. One with a digest equals no such name."""
     first, slash, rest = image.partition("/")
     has_registry = slash and ("." in first or ":" in first or first == "localhost" or first != first.lower())
-    registry, path = (first, rest) if has_registry else ("docker.io", image)
+    registry = first if has_registry else "docker.io"
+    path = rest if has_registry else image
     if registry in ("docker.io", "index.docker.io", "registry-1.docker.io"):
         registry = "docker.io"
         path = path if "/" in path else f"library/{path}"

@@ -32,7 +32,7 @@ IMAGES = (
         --cmd='': default command, such as '/server --port 80'
         --entrypoint='': entrypoint, which precedes the command
         --env=[]: environment variable as NAME=VALUE; may be repeated
-        --from='': base image, from the cluster or a registry; mk8s.local/host has this machine's programs (default: none)
+        --from='': base image, of the cluster or a registry; mk8s.local/host has this machine's programs
         --no-ignore=false: also pack what DIR/.dockerignore lists
         --to='/': path of the directory inside the image
         --user='': user to run as: a UID, or a name in the image's /etc/passwd

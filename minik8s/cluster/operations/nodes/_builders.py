@@ -152,6 +152,6 @@ def having(name: str) -> tuple[Docker, LocalImage]:
             refusals.append(str(error))
     if not refusals:
         raise ClusterError(
-            f"{name}: there is no such file, and neither docker nor podman nor buildah is installed to look for an image"
+            f"{name}: there is no such file, and no docker, podman or buildah is installed to look for an image"
         )
     raise ClusterError(f"{name}: there is no such file or image; {'; '.join(refusals)}")
