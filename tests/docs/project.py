@@ -86,7 +86,9 @@ def _base_image(wheels, size):
     filling = [(f"usr/share/filling/{n // 100}/{n}", os.urandom(30_000)) for n in range((size - len(python)) // 30_000)]
     rest = [("tmp", None), ("etc/passwd", b"root:x:0:0:root:/root:/bin/sh\n"), ("usr/local/bin/pip", _PIP)]
     layers = [python, tar_of(*rest, ("usr/local/bin/python", link), *filling)]
-    return build(layers, {"Env": ["PATH=/usr/local/bin:/bin"], "Cmd": ["python"]}, compress=False)
+    history = [{"created": "2026-01-01T00:00:00Z"} for _ in layers]  # Buildah builds on no image without one
+    settings = {"Env": ["PATH=/usr/local/bin:/bin"], "Cmd": ["python"]}
+    return build(layers, settings, compress=False, history=history, created=history[0]["created"])
 
 
 async def _serve(wheels, size):

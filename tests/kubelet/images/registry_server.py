@@ -45,13 +45,16 @@ class BuiltImage:
     media_type: str = OCI_MANIFEST
 
 
-def build(layers: list[bytes], config: dict[str, Any] | None = None, *, compress: bool = True) -> BuiltImage:
+def build(
+    layers: list[bytes], config: dict[str, Any] | None = None, *, compress: bool = True, **fields: Any
+) -> BuiltImage:
     packed = [gzip.compress(layer, mtime=0) if compress else layer for layer in layers]
     document = {
         "architecture": "amd64",
         "os": "linux",
         "config": config or {},
         "rootfs": {"type": "layers", "diff_ids": [digest_of(layer) for layer in layers]},
+        **fields,
     }
     described = json.dumps(document).encode()
     kind = OCI_LAYER + ("+gzip" if compress else "")
