@@ -249,7 +249,7 @@ def building(
     if code := builder.build(context, tag, flags):
         raise ClusterError(f"{builder.program} build failed with exit code {code}; the cluster's images are unchanged")
     image = builder.inspect(tag)
-    replaced = old.id if old and old.id != image.id else ""
+    replaced = old.id if old and old.names and old.id != image.id else ""  # a tag such as db may match an id
     if _adopt(home, tag, loaded, f"--id={image.id}", f"--replaces={replaced}"):
         print(f"built {tag} in the engine of the cluster's nodes")
         yield 0
