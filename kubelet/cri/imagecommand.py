@@ -9,6 +9,7 @@ import asyncio
 import dataclasses
 import os
 import posixpath
+import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Coroutine, Sequence
@@ -204,6 +205,11 @@ class _ContainerdBackend:
     async def load(self, path: str, tag: str, *, on_host: bool) -> list[str]:
         if os.path.isdir(path):
             raise RuntimeServiceError("containerd takes an archive, not a folder")
+        if path == "/dev/stdin":  # ctr does not get our input
+            with tempfile.NamedTemporaryFile(prefix="mk8s-image.") as copy:
+                shutil.copyfileobj(sys.stdin.buffer, copy)
+                copy.flush()
+                return await self.load(copy.name, tag, on_host=on_host)
         async with self._images.replacing():
             loaded = await self._images.load(path)
             if tag:

@@ -1,10 +1,13 @@
 """``mk8s.local/host`` and images built on it, on Docker and containerd."""
 
 import asyncio
+import io
 import os
+import sys
 
 import pytest
 
+from minik8s.componentbase.host import programs
 from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
@@ -82,3 +85,15 @@ async def test_an_image_builds_on_one_that_the_engine_has(node, tmp_path, base):
     finally:
         for name in reversed(names):
             await node.images.remove_image(name)
+
+
+async def test_an_engine_loads_an_archive_from_a_pipe(node, tmp_path):
+    name = f"tests.example/piped:{os.getpid()}"
+    (tmp_path / "root").mkdir()
+    (tmp_path / "root/file").write_text(name)
+    archive = io.BytesIO()
+    folder.write(tmp_path / "root", name, folder.Settings(), archive)
+    command = [sys.executable, "-m", "minik8s.kubelet.cri.imagecommand", node.engine.place, "load", "/dev/stdin"]
+    result = await programs.run_async(command, stdin=archive.getvalue())
+    assert result.output == f"loaded {name}\n", result.errors
+    await node.images.remove_image(name)
