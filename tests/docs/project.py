@@ -58,7 +58,9 @@ def _write_wheels(folder):
 def _python_layer(wheels):
     python = os.path.realpath(sys.executable)
     stdlib = Path(sysconfig.get_path("stdlib"))
-    needed = subprocess.run(["ldd", python, *stdlib.glob("lib-dynload/*.so")], capture_output=True, text=True).stdout
+    extensions = [file.locate() for file in metadata.files("pydantic-core") if file.suffix == ".so"]
+    extensions += stdlib.glob("lib-dynload/*.so")
+    needed = subprocess.run(["ldd", python, *extensions], capture_output=True, text=True).stdout
     layer = io.BytesIO()
 
     def without_tests(entry):
