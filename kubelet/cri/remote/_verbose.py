@@ -55,7 +55,12 @@ def pinned_network_namespace(info: Info) -> str:
 
 def image_labels(info: Info) -> dict[str, str] | None:
     """Return the labels of an image, if it has any. Raises RuntimeServiceError if the runtime does not show them."""
+    return (image_configuration(info).get("config") or {}).get("Labels")
+
+
+def image_configuration(info: Info) -> dict[str, Any]:
+    """Return an image's OCI configuration. Raises RuntimeServiceError if the runtime does not show it."""
     image_spec = _object(info, "info").get("imageSpec")
     if not image_spec:
         raise RuntimeServiceError("the container runtime does not show an image's configuration")
-    return (image_spec.get("config") or {}).get("Labels")
+    return image_spec

@@ -77,7 +77,7 @@ class RemoteImages:
     async def configuration(self, image: Image) -> dict[str, Any]:
         """Return an image's OCI configuration."""
         response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
-        return orjson.loads(response.info["info"])["imageSpec"]
+        return _verbose.image_configuration(response.info)
 
     async def export(self, image: Image, archive: str) -> None:
         """Write an image to a file, with ``ctr``."""
