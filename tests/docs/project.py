@@ -95,7 +95,7 @@ def _base_image(wheels, size):
 
 async def _serve(wheels, size):
     """Serve the stand-in until standard input ends."""
-    registry = FakeRegistry(port=5000)
+    registry = FakeRegistry(port=5000, answers_tls=True)
     registry.add("python", f"{VERSION}-slim", _base_image(wheels, size))
     async with registry:
         print("ready", flush=True)

@@ -80,6 +80,7 @@ class FakeRegistry:
     credentials: str = ""  # base64 of user:password
     break_after: int = 0  # the first answer with a blob ends after so many bytes
     requests: list[str] = field(default_factory=list)
+    answers_tls: bool = False  # with a plain 400, as Go's server does; only then does BuildKit try HTTP
     port: int = 0
     _server: asyncio.Server | None = None
 
@@ -102,6 +103,9 @@ class FakeRegistry:
         try:
             first = await reader.readexactly(1)
             if first == b"\x16":  # a TLS greeting: no such thing here
+                if self.answers_tls:
+                    await reader.readexactly(int.from_bytes((await reader.readexactly(4))[2:]))
+                    writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
                 return
             line, *rest = (first + await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
             headers = {k.lower(): v for k, _, v in (entry.partition(": ") for entry in rest if entry)}
