@@ -347,7 +347,7 @@ class Kubelet:
         return (
             PodDispatcher(workers, self.status_manager, make_worker, self._admit, record_event, self.static.gone),
             Housekeeping(cache, stopper, self.volumes, self.devices, layout, workers.uids),
-            ShutdownServer(runtime, cache, stopper, workers, self.status_manager),
+            ShutdownServer(runtime, cache, stopper, workers, self.status_manager, layout.ready_containers),
         )
 
     # --- running ------------------------------------------------------------------------------------------------

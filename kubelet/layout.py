@@ -33,6 +33,7 @@ class Layout:
         self.pod_resources_socket = self.root / "pod-resources" / "kubelet.sock"
         self.volume_owners = self.root / "volume_owner_state"  # who wrote to volumes, without subordinate ids
         self.shutdown_socket = self.root / "shutdown.sock"  # where mk8s down asks for the pods to be stopped
+        self.ready_containers = self.root / "ready_containers"  # those of the ready pods, when the node last stopped
         self.cri_socket = self.root / "cri.sock"  # where crictl reaches the native runtime
         self.seccomp = self.root / "seccomp"  # localhostProfile files, installed by the administrator
 

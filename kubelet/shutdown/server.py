@@ -18,8 +18,10 @@ from pathlib import Path
 
 import orjson
 
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.endedby import EndedBy
 from minik8s.componentbase import wait
+from minik8s.componentbase.host import statefile
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _unixsocket
 from minik8s.kubelet.container import labels, spec
@@ -45,7 +47,11 @@ _ENGINE_SECONDS = 10.0
 
 
 class ShutdownServer:
-    """Serves one request to stop all pods."""
+    """Serves one request to stop all pods.
+
+    Stopping overwrites their readiness. So ``ready_file`` first gets the IDs of the ready pods' containers, one a line,
+    from which a restore learns which workloads must return.
+    """
 
     def __init__(
         self,
@@ -54,7 +60,9 @@ class ShutdownServer:
         stopper: ContainerStopper,
         workers: PodWorkers,
         status_manager: StatusManager,
+        ready_file: Path | None = None,
     ) -> None:
+        self._ready_file = ready_file
         self._runtime = runtime
         self._cache = cache
         self._stopper = stopper
@@ -119,6 +127,7 @@ class ShutdownServer:
         with contextlib.suppress(RuntimeServiceError):  # each pod's stop reports it
             await self._cache.relist()  # a worker may have been starting a container
         self._running = {labels.pod_uid(container): _pod_name(container) for container in self._cache.running()}
+        self._record_ready()
         if not grace:  # the client kills the others
             self._running = {uid: name for uid, name in self._running.items() if self._never_restarts(uid)}
         uids = list(self._running)
@@ -138,6 +147,18 @@ class ShutdownServer:
         await asyncio.gather(*(stop(uid, remaining) for uid in critical))
         is_synced = self._status_manager.is_synced
         await wait.until_async(lambda: all(map(is_synced, uids)), _STATUS_FLUSH_SECONDS, _POLL_SECONDS)
+
+    def _record_ready(self) -> None:
+        if self._ready_file is None:
+            return
+        identifiers = []
+        for status in filter(None, map(self._status_manager.get, self._running)):
+            if meta.condition_is_true({"status": status}, "Ready"):
+                identifiers += [container.get("containerID", "") for container in status.get("containerStatuses") or ()]
+        try:
+            statefile.write(self._ready_file, "\n".join(identifiers).encode(), durable=False)
+        except OSError as error:
+            log.warning("cannot record which pods are ready: %s", error)
 
     def _never_restarts(self, uid: str) -> bool:
         worker = self._workers.get(uid)

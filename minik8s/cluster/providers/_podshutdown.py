@@ -21,10 +21,10 @@ _READ_BYTES = 1 << 16
 
 
 @contextlib.contextmanager
-def pods_stopped(home: Home, nodes: list[str], grace: float, progress: Progress) -> Iterator[None]:
+def pods_stopped(home: Home, nodes: list[str], grace: float, progress: Progress) -> Iterator[bool]:
     """Stop the pods of these nodes within ``grace`` seconds, and keep them stopped while the block runs.
 
-    Ctrl-C ends the wait, and the block still runs.
+    Ctrl-C ends the wait, and the block still runs. It gets whether that happened.
     """
     with contextlib.ExitStack() as stack:
         connections = {}
@@ -39,11 +39,13 @@ def pods_stopped(home: Home, nodes: list[str], grace: float, progress: Progress)
             except OSError:  # it is down, upstream's, or of an older release
                 if any(home.node(node).glob("pods/*")) and control.supervisor_alive(home):
                     progress.note(f"the kubelet of {node} cannot be asked to stop its pods: they get no SIGTERM")
+        was_interrupted = False
         try:
             asyncio.run(_Shutdown(grace, progress).wait(connections))
         except KeyboardInterrupt:
             progress.note("interrupted: killing the remaining pods")
-        yield
+            was_interrupted = True
+        yield was_interrupted
 
 
 class _Shutdown:

@@ -32,6 +32,10 @@ PAUSED = "paused"
 DOWN = "down"
 
 
+class StopInterrupted(KeyboardInterrupt):
+    """Ctrl-C ended the wait for the pods. The cluster has stopped even so."""
+
+
 @dataclass
 class Row:
     """One process in the output of ``mk8s status``.
@@ -177,6 +181,7 @@ class Lifecycle(Handle):
         """Stop the pods and components, and return whether any was running. Keep the files in ``home``.
 
         Without a ``grace_period``, the kubelets need not be told. ``purge`` also frees what the cluster has elsewhere.
+        Raises StopInterrupted.
         """
 
 

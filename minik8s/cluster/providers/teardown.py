@@ -15,6 +15,7 @@ from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import StopInterrupted
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.inventory import Inventory, remove_secret_volumes
@@ -35,18 +36,21 @@ def shut_down(
     """Implement ``Provider.shut_down``. ``order`` has the groups of nodes whose pods stop together."""
     if not home.exists():  # only the pid files are left
         return bool(stop_processes(home, progress, at_once=purge))
+    was_interrupted = False
     with contextlib.ExitStack() as stack:
         if grace_period is not None:
             from minik8s.cluster.providers._podshutdown import pods_stopped
 
             shown = progress if grace_period else Progress(quiet=True)
             for nodes in order:
-                stack.enter_context(pods_stopped(home, nodes, grace_period, shown))
+                was_interrupted |= stack.enter_context(pods_stopped(home, nodes, grace_period, shown))
         stopped = stop_processes(home, progress, at_once=purge)
     require_removed(_clean_up_host(home, spec))
     if purge and spec.bridged and not spec.rootless:
         with machine_lock():
             network.release(str(home.path))
+    if was_interrupted:
+        raise StopInterrupted
     return bool(stopped)
 
 

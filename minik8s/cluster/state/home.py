@@ -59,6 +59,8 @@ class Home:
         self.run = self.path / "run"
         #: Exists while the stored objects must be updated. Holds the former path, if that is known.
         self.relocating = self.path / "relocating"
+        #: Where ``backup restore`` unpacks the cluster that is to take this one's place.
+        self.restoring = self.path.parent / f".restoring-{name}"
         self.clock = self.run / "clock"
 
     @classmethod
@@ -97,6 +99,10 @@ class Home:
     def manifests(self, node: str) -> Path:
         """Return a node's static pod directory."""
         return self.node(node) / "manifests"
+
+    def ready_containers(self, node: str) -> Path:
+        """The IDs of the containers of a node's ready pods, which its kubelet records before it stops them."""
+        return self.node(node) / "ready_containers"
 
     def shutdown_socket(self, node: str) -> Path:
         """Return the socket on which a node's kubelet is asked to stop its pods."""

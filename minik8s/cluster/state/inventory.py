@@ -69,7 +69,7 @@ PATHS = {
     "nodes/*": {
         Kind.FOLDER: "local-volumes host-paths",
         Kind.CONFIG: "manifests seccomp deleted-volumes pki config.yaml* kubeadm-flags.env* volume_owner_state "
-        "device_manager_state",
+        "device_manager_state ready_containers",
         Kind.LOCAL: "logs *.sock *_state checkpoints image_manager flexvolume cni-files",
         Kind.RUNTIME: "pods plugins plugins_registry device-plugins pod-resources native docker cri upstream",
     },

@@ -12,7 +12,9 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import journal, lifecycle, runner, verify
 from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations.lifecycle import _extras
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import _podshutdown
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Modes, Spec
 
@@ -79,6 +81,28 @@ def test_ctrl_c_is_undone(home):
     assert run(home, "b", error=KeyboardInterrupt)[0] == "a b undo-b undo-a"
 
 
+def test_ctrl_c_as_the_first_record_is_written_leaves_none(home, monkeypatch):
+    begin = journal.Journal.begin
+
+    def interrupted(self, phase):
+        begin(self, phase)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(journal.Journal, "begin", interrupted)
+    run(home, error=KeyboardInterrupt)
+    assert not journal.unfinished(home)
+
+
+def test_up_abandons_a_killed_restore_that_has_replaced_nothing(home):
+    (home.restoring / home.name).mkdir(parents=True)
+    journal.Journal(home, journal.RESTORE_BACKUP, "mk8s again").begin("stop")
+    [problem] = journal.unfinished(home)
+    assert "keep the cluster as it is with mk8s up --name demo" in problem
+    _extras.finish_restore(home, QUIET)
+    assert not journal.unfinished(home)
+    assert not home.restoring.exists()
+
+
 def test_a_second_ctrl_c_is_held_off_only_during_the_undo():
     handler = signal.getsignal(signal.SIGTERM)
     with runner.uninterrupted() as received:
@@ -123,7 +147,29 @@ def test_a_workload_has_returned_with_as_many_newly_ready_pods(after, is_missing
     unverified = [pod("remote", "8", node="other"), pod("job", "9", policy="Never")]
     before = verify.baseline([pod("a", "1"), pod("b", "2"), *unverified], ["node-1"])
     assert before["ready"] == {"replicaset/web -n default": 2}
-    assert bool(verify.missing(before, after, ["node-1"])) == is_missing
+    assert bool(verify.missing(before, after, ["node-1"], {})) == is_missing
+
+
+@pytest.mark.parametrize(
+    ("after", "replicas", "is_missing"),
+    [([], 1, True), ([], 0, False), ([pod("moved", "2", node="other")], 1, False), ([pod("a", "2")], 5, False)],
+)
+def test_a_workload_without_pods_has_returned_only_if_its_controller_wants_none(after, replicas, is_missing):
+    before = verify.baseline([pod("a", "1")], ["node-1"])
+    assert bool(verify.missing(before, after, ["node-1"], {"replicaset/web -n default": replicas})) == is_missing
+
+
+def test_ctrl_c_while_the_pods_stop_ends_an_operation_but_not_down(home, monkeypatch):
+    async def interrupt(*_):
+        raise KeyboardInterrupt
+
+    Spec("demo", nodes=0, bridged=False).save(home)
+    monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
+    monkeypatch.setattr(_podshutdown._Shutdown, "wait", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        lifecycle.stop(home, QUIET)
+    assert lifecycle.down.down(home.name, QUIET, purge=True, grace_period=5)
+    assert not home.path.exists()
 
 
 def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(home, monkeypatch):

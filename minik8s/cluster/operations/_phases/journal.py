@@ -13,6 +13,8 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import statefile
 
+#: While a cluster has the record of this operation, it has not been replaced, so ``up`` abandons the operation.
+RESTORE_BACKUP = "restore-backup"
 #: A volume of Compose's service ``admin``, which outlives a container of ``docker compose run --rm``.
 _SHARED_IN_ADMIN = Path("/pods")
 
@@ -32,6 +34,11 @@ class Journal:
         self._file = folder / f"{prefix}{operation}.json"
         self._earlier = _read(self._file)
         self.facts: dict[str, Any] = dict(self._earlier.get("facts", {}))
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether an earlier attempt left its record."""
+        return bool(self._earlier)
 
     def begin(self, phase: str) -> None:
         """Record that a phase is about to run. A cluster that has no directory at the moment gets no record."""
@@ -62,14 +69,17 @@ def journal_of_up(home: Home) -> Journal:
 
 
 def unfinished(home: Home) -> list[str]:
-    """Describe each operation that must be repeated."""
+    """Describe each operation that must be repeated or abandoned."""
     folder, prefix = _place(home)
-    records = filter(None, map(_read, sorted(folder.glob(f"{prefix}*.json"))))
-    return [
-        f"an operation has not got past its phase {record['phase']}; unless it still runs, repeat it: "
-        + record["command"]
-        for record in records
-    ]
+    problems = []
+    for file in sorted(folder.glob(f"{prefix}*.json")):
+        if not (record := _read(file)):
+            continue
+        advice = f"repeat it: {record['command']}"
+        if file.stem == prefix + RESTORE_BACKUP:
+            advice = f"keep the cluster as it is with mk8s up --name {home.name}, or {advice}"
+        problems.append(f"an operation has not got past its phase {record['phase']}; unless it still runs, {advice}")
+    return problems
 
 
 def _place(home: Home) -> tuple[Path, str]:

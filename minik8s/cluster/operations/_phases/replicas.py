@@ -17,14 +17,6 @@ from minik8s.cluster.state.home import Home
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, TransportError
 
-#: The controllers that replace a pod, with their API versions.
-_CONTROLLERS = {
-    "deployment": "apps/v1",
-    "replicaset": "apps/v1",
-    "statefulset": "apps/v1",
-    "daemonset": "apps/v1",
-    "replicationcontroller": "v1",
-}
 _POLL_INTERVAL = 0.5
 _QUIET_SECONDS = 10.0
 
@@ -43,11 +35,7 @@ def is_ready(pod: Object) -> bool:
 async def missing(client: Client, before: verify.Baseline, is_settled: Callable[[Object], bool]) -> Counter[str]:
     """Count the pods that each workload lacks. One that was scaled down or deleted since needs fewer."""
     pods = [pod for pod in (await client.resource("v1", "pods").list())["items"] if not meta.is_deleting(pod)]
-    wanted = Counter(map(verify.workload, pods))
-    for kind, api_version in _CONTROLLERS.items():
-        for owner in (await client.resource(api_version, f"{kind}s").list())["items"]:
-            count = owner["spec"].get("replicas", owner.get("status", {}).get("desiredNumberScheduled", 0))
-            wanted[f"{kind}/{meta.name(owner)} -n {meta.namespace(owner)}"] = count
+    wanted = Counter({**Counter(map(verify.workload, pods)), **await verify.desired_replicas(client)})
     stale = set(before["containers"])
     settled = (pod for pod in pods if is_settled(pod) and stale.isdisjoint(verify.containers(pod)))
     return (Counter(before["ready"]) & wanted) - Counter(name for pod in settled for name in _workloads(pod))

@@ -93,9 +93,14 @@ def locked(home: Home, progress: Progress, *, dry_run: bool) -> contextlib.Abstr
 def _run_each(phases: Sequence[Phase], begun: list[Phase], journal: Journal, progress: Progress) -> None:
     with failure.explained(journal.home):
         for phase in phases:
-            if phase.changes_cluster:
-                journal.begin(phase.name)
-            begun.append(phase)
+            try:
+                if phase.changes_cluster:
+                    journal.begin(phase.name)
+                begun.append(phase)
+            except KeyboardInterrupt:  # the record may be written, and no undo would take it back
+                if not any(each.changes_cluster for each in begun):
+                    journal.revert()
+                raise
             progress.update(phase.name, log=False)
             phase.run()
 

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from http import HTTPStatus
 from typing import TypedDict
 
@@ -20,9 +20,19 @@ from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
 _FACT = "workloads"
+_PRESSURE_FACT = "pressures"
+_PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
 _LIST_TIMEOUT = 15.0
 _POLL_INTERVAL = 0.5
 _LISTED = 10
+#: The controllers that replace a pod, with their API versions.
+_CONTROLLERS = {
+    "deployment": "apps/v1",
+    "replicaset": "apps/v1",
+    "statefulset": "apps/v1",
+    "daemonset": "apps/v1",
+    "replicationcontroller": "v1",
+}
 
 
 class Baseline(TypedDict):
@@ -35,7 +45,8 @@ class Baseline(TypedDict):
 def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = True) -> Phase:
     """Return the phase that waits for this machine's workloads. Its check records which are ready.
 
-    If the operation ``restarts_pods``, only new containers count.
+    If the operation ``restarts_pods``, only new containers count. A node that has come under pressure fails the phase,
+    since its ready pods are about to be evicted. A restarted kubelet reports that before it renews its Lease.
     """
     home = journal.home
 
@@ -45,6 +56,8 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
             return
         try:
             pods = asyncio.run(_pods(home))
+            if _PRESSURE_FACT not in journal.facts:
+                journal.facts[_PRESSURE_FACT] = asyncio.run(_pressures(home))
         except (ApiError, ConfigError, TransportError, TimeoutError) as error:  # the operation may be the repair
             progress.note(f"cannot list the pods, so their return is not verified: {str(error) or 'no answer'}")
             return
@@ -54,7 +67,8 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
         before: Baseline | None = journal.facts.get(_FACT)
         if before and before["ready"]:
             stale = before["containers"] if restarts_pods else []
-            asyncio.run(_await_ready(home, {"ready": before["ready"], "containers": stale}, progress))
+            wanted: Baseline = {"ready": before["ready"], "containers": stale}
+            asyncio.run(_await_ready(home, wanted, journal.facts.get(_PRESSURE_FACT), progress))
             progress.done("the workloads that were ready are ready again")
 
     description = "wait until the workloads that are ready now are ready again"
@@ -92,13 +106,28 @@ def baseline(pods: list[Object], nodes: Collection[str], earlier: Baseline | Non
     return {"ready": dict(ready), "containers": sorted(running.union(earlier["containers"] if earlier else ()))}
 
 
-def missing(before: Baseline, pods: list[Object], nodes: Collection[str]) -> list[str]:
-    """Return the workloads with fewer ready pods than ``before``. One that has fewer pods by now needs only those."""
+def missing(before: Baseline, pods: list[Object], nodes: Collection[str], desired: Mapping[str, int]) -> list[str]:
+    """Return the workloads with fewer ready pods than ``before``.
+
+    One that has fewer pods here by now needs only those, and any that it lacks of its :func:`desired_replicas`.
+    """
     stale = set(before["containers"])
     ready = _count_ready((pod for pod in pods if stale.isdisjoint(containers(pod))), nodes)
     local = [pod for pod in pods if pod["spec"].get("nodeName") in (None, *nodes) and not meta.is_deleting(pod)]
-    existing = Counter(map(workload, local))
-    return sorted(name for name, count in before["ready"].items() if ready[name] < min(count, existing[name]))
+    active = (pod for pod in pods if not meta.is_deleting(pod))
+    uncreated = Counter(desired) - Counter(map(workload, active))
+    needed = Counter(map(workload, local)) + uncreated
+    return sorted(name for name, count in before["ready"].items() if ready[name] < min(count, needed[name]))
+
+
+async def desired_replicas(client: Client) -> dict[str, int]:
+    """Return how many pods each controller wants, by the names of :func:`workload`."""
+    desired = {}
+    for kind, api_version in _CONTROLLERS.items():
+        for owner in (await client.resource(api_version, f"{kind}s").list())["items"]:
+            count = owner["spec"].get("replicas", owner.get("status", {}).get("desiredNumberScheduled", 0))
+            desired[f"{kind}/{meta.name(owner)} -n {meta.namespace(owner)}"] = count
+    return desired
 
 
 def _count_ready(pods: Iterable[Object], nodes: Collection[str]) -> Counter[str]:
@@ -118,15 +147,18 @@ def containers(pod: Object) -> list[str]:
     return [f"{status.get('containerID')} {state.get('startedAt')}" for status, state in running if state]
 
 
-async def _await_ready(home: Home, before: Baseline, progress: Progress) -> None:
+async def _await_ready(home: Home, before: Baseline, pressures: list[str] | None, progress: Progress) -> None:
+    """``pressures`` are the nodes' from before. The journal of an earlier release has None."""
     nodes = provider_of(home).spec.node_names
     deadline = Deadline()
     waiting = sorted(before["ready"])
     async with progress.spinning("waiting for the workloads"):
         async for _ in wait.AsyncAttempts(None, _POLL_INTERVAL):
             with contextlib.suppress(ApiError, TransportError, TimeoutError):
+                if pressures is not None and (new := sorted(set(await _pressures(home)) - set(pressures))):
+                    raise ClusterError(f"{', '.join(new)} now, so pods will be evicted; check --eviction-hard")
                 pods = await _pods(home)
-                waiting = missing(before, pods, nodes)
+                waiting = missing(before, pods, nodes, await _desired(home))
                 deadline.observe(*_count_ready(pods, nodes).items(), len(waiting))
             if not waiting:
                 return
@@ -155,6 +187,31 @@ async def _pods(home: Home) -> list[Object]:
                 raise
         # A worker may list only its own.
         return list((await pods.list(field_selector=f"spec.nodeName={nodes[0]}"))["items"])
+
+
+async def _pressures(home: Home) -> list[str]:
+    """Describe each pressure condition of this machine's nodes."""
+    found = []
+    async with admin_client(home) as client, asyncio.timeout(_LIST_TIMEOUT):
+        for name in provider_of(home).spec.node_names:
+            try:
+                node = await client.resource("v1", "nodes").get(name)
+            except ApiError as error:
+                if error.code == HTTPStatus.NOT_FOUND:
+                    continue
+                raise
+            found += [f"{name} has {condition}" for condition in _PRESSURES if meta.condition_is_true(node, condition)]
+    return found
+
+
+async def _desired(home: Home) -> dict[str, int]:
+    async with admin_client(home) as client, asyncio.timeout(_LIST_TIMEOUT):
+        try:
+            return await desired_replicas(client)
+        except ApiError as error:
+            if error.code != HTTPStatus.FORBIDDEN:
+                raise
+    return {}  # a worker may list no controllers
 
 
 def admin_client(home: Home) -> Client:

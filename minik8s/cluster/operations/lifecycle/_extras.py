@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.journal import RESTORE_BACKUP, Journal
 from minik8s.cluster.operations._phases.runner import Phase, nothing
 from minik8s.cluster.operations._phases.start import Extras, Start
 from minik8s.cluster.operations.recovery import datadirs
@@ -93,7 +93,15 @@ def sharing(start: Start, journal: Journal) -> Extras:
 
 
 def finish_restore(home: Home, progress: Progress) -> None:
-    """Verify the workloads of a cluster that has started for the first time since a restore."""
+    """Once a cluster has started, abandon an unfinished restore, or verify the workloads of a finished one."""
+    journal = Journal(home, RESTORE_BACKUP, "")
+    if home.restoring.exists():  # it has the backup's keys
+        from minik8s.cluster.operations.lifecycle import down
+
+        down.with_pod_owners(Home(home.name, home.restoring), partial(down.remove_folder, home.restoring))
+    if journal.is_unfinished:
+        journal.finish()
+        progress.note("abandoned an unfinished mk8s backup restore, which had replaced nothing")
     if home.unverified_restore.exists():
         from minik8s.cluster.operations.recovery import restored
 

@@ -19,6 +19,7 @@ from minik8s.cluster.operations.recovery.datadirs import put_aside
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry, teardown
+from minik8s.cluster.providers.interface import StopInterrupted
 from minik8s.cluster.providers.teardown import start_removing_pods, wait_for_pod_removal
 from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
@@ -55,7 +56,10 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
             faults.resume_all(home)
             return registry.provider_of(home).shut_down(progress, grace_period, purge=purge)
         with failure.exclusively(home, progress.note):
-            return take_down(home, progress, purge=purge, grace_period=grace_period)
+            try:
+                return take_down(home, progress, purge=purge, grace_period=grace_period)
+            except StopInterrupted:  # nothing was to follow
+                return True
 
 
 def _runs_under_compose(home: Home) -> bool:
@@ -63,7 +67,10 @@ def _runs_under_compose(home: Home) -> bool:
 
 
 def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: float | None = None) -> bool:
-    """Stop a cluster like :func:`down`, but by default at once. The caller holds the cluster's lock."""
+    """Stop a cluster like :func:`down`, but by default at once. The caller holds the cluster's lock.
+
+    Ctrl-C during the ``grace_period`` kills the pods, and is raised as StopInterrupted once all is done.
+    """
     if registry.clone_of(home):  # the directory holds no cluster, and the clone's is another
         return False
     spec = Spec.load(home) if home.exists() else None
@@ -140,7 +147,12 @@ def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | N
 def _take_down(home: Home, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
     may_be_a_copy = not origin.is_known(home.path)
     faults.resume_all(home)  # the others need a working API server and store to stop in order
-    was_running = registry.provider_of_remains(home).shut_down(progress, grace_period, purge=purge)
+    was_interrupted = False
+    try:
+        was_running = registry.provider_of_remains(home).shut_down(progress, grace_period, purge=purge)
+    except StopInterrupted:
+        was_running = True
+        was_interrupted = True
     Journal(home, "upgrade", "").finish()  # the next start has one version
     if purge and home.path.exists():
         if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
@@ -150,6 +162,8 @@ def _take_down(home: Home, progress: Progress, grace_period: float | None, *, pu
         with contextlib.suppress(OSError):  # a full disk must not fail the shutdown
             inventory.record(home)  # the user may have mounted a disk since `up`
         layerholds.hold(home.path / layerholds.STORE_LAYERS)  # a node with its own file system makes no leases
+    if was_interrupted:
+        raise StopInterrupted
     return was_running or purge
 
 

@@ -25,7 +25,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.machines import sharedsettings, storepeers
 from minik8s.cluster.operations._phases import lifecycle, runner
-from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._phases.journal import RESTORE_BACKUP, Journal
 from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import localize, userfiles
 from minik8s.cluster.operations.lifecycle import down
@@ -236,14 +236,14 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
     """
     command = ["mk8s", "backup", "restore", str(file.absolute()), "--replace", "--name", home.name]
     with failure.exclusively(home, progress.note):
-        journal = Journal(home, "restore-backup", shlex.join(command))
+        journal = Journal(home, RESTORE_BACKUP, shlex.join(command))
         phases = _restore_phases(file, journal, progress, replace=replace, dry_run=dry_run)
         runner.run(phases, journal, progress, dry_run=dry_run)
 
 
 def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace: bool, dry_run: bool) -> list[Phase]:
     home = journal.home
-    staged = Home(home.name, home.path.parent / f".restoring-{home.name}")
+    staged = Home(home.name, home.restoring)
     with _reading(file, verify=dry_run) as (_, _, header):
         shape = header.get("compose")
     other_place = "choose another --name"

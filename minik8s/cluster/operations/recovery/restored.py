@@ -66,11 +66,20 @@ def verify_later(write_record: Callable[[], None]) -> Phase:
 def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[str] = ()) -> None:
     """Have the next ``up`` wait for the ``saved`` workloads of this machine. The other machines may be gone."""
     pods = _pods(saved, spec, home)
-    local = (pod for pod in pods if pod["spec"]["nodeName"] in spec.node_names)
-    ready = (pod for pod in local if replicas.is_ready(pod) or _was_ready_until_stopped(pod))
-    before = replicas.expected(ready, stale=pods)
+    ready = []
+    guessed = []
+    for node in spec.node_names:
+        local = [pod for pod in pods if pod["spec"]["nodeName"] == node]
+        file = home.ready_containers(node)
+        recorded = set(file.read_text(errors="replace").split()) if file.is_file() else None
+        for pod in local:
+            if replicas.is_ready(pod) or (recorded and _has_containers_among(pod, recorded)):
+                ready.append(pod)
+            elif recorded is None and _seems_stopped_when_ready(pod):
+                guessed.append(pod)
+    before = replicas.expected([*ready, *guessed], stale=pods)
     before["ready"] |= _ready_replicas(saved, keys, spec, home)
-    statefile.write(home.unverified_restore, orjson.dumps(before))
+    statefile.write(home.unverified_restore, orjson.dumps({**before, "guessed": bool(guessed)}))
 
 
 def record_from_volume(home: Home, progress: Progress) -> None:
@@ -103,7 +112,7 @@ def verify_recorded(home: Home, progress: Progress, file: Path | None = None) ->
     """Verify a :func:`record` in the started cluster. It stays until its workloads are ready or deleted.
 
     The first failure raises ClusterError, and stops nothing. Since the user may be unable to mend it, later calls wait
-    briefly, and only warn.
+    briefly, and only warn. A record that was guessed gets one warning, and no error.
     """
     file = file or home.unverified_restore
     before = orjson.loads(file.read_bytes())
@@ -116,12 +125,15 @@ def verify_recorded(home: Home, progress: Progress, file: Path | None = None) ->
             progress.done("the restored workloads are ready")
             verify.probe_nodes(home, progress)
     except ClusterError as error:
-        if not has_failed:
+        if before.get("guessed") and not are_ready:
+            progress.note(f"the backup does not record which workloads were ready; it seems that {error}")
+        elif not has_failed:
             statefile.write(file, orjson.dumps(before | {"failed": True}))
             raise
-        progress.note(f"since the restore, {error}")
-        if not are_ready:
-            return
+        else:
+            progress.note(f"since the restore, {error}")
+            if not are_ready:
+                return
     file.unlink()
 
 
@@ -147,8 +159,13 @@ def _pods(saved: Mapping[str, bytes], spec: Spec, home: Home) -> list[Object]:
     return pods
 
 
-def _was_ready_until_stopped(pod: Object) -> bool:
-    """Return whether ``down`` ended the pod's containers, and its readiness only changed after they had started."""
+def _has_containers_among(pod: Object, identifiers: set[str]) -> bool:
+    statuses = pod.get("status", {}).get("containerStatuses") or ()
+    return not meta.is_deleting(pod) and any(status.get("containerID") in identifiers for status in statuses)
+
+
+def _seems_stopped_when_ready(pod: Object) -> bool:
+    """Guess from the exit codes and the time of the last change of readiness. Earlier releases recorded nothing."""
     status = pod.get("status", {})
     changes = {condition["type"]: condition.get("lastTransitionTime") for condition in status.get("conditions") or ()}
     exits = [container.get("state", {}).get("terminated", {}) for container in status.get("containerStatuses") or ()]

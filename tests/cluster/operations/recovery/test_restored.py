@@ -51,7 +51,8 @@ def items(monkeypatch):
     items = {}
     client = MagicMock()
     client.__aenter__.return_value.resource = lambda _, plural: SimpleNamespace(
-        list=AsyncMock(return_value={"items": items.get(plural, [])})
+        list=AsyncMock(return_value={"items": items.get(plural, [])}),
+        get=AsyncMock(side_effect=lambda _: items[plural][0]),
     )
     monkeypatch.setattr(verify, "admin_client", lambda _: client)
     monkeypatch.setattr(verify, "probe_nodes", MagicMock())
@@ -67,13 +68,14 @@ def items(monkeypatch):
         pytest.param(pod(), [], 1, True, id="never created"),
         pytest.param(pod(), [], 0, False, id="scaled down since"),
         pytest.param(pod(node="far"), [], 1, False, id="on another machine"),
-        pytest.param(pod(exit_code=143), [], 1, True, id="stopped by down"),
-        pytest.param(pod(exit_code=143, ready_changed=BEFORE), [], 1, False, id="never ready"),
-        pytest.param(pod(exit_code=1), [], 1, False, id="crashed"),
+        pytest.param(pod(exit_code=2), [], 1, True, id="ready until down stopped it"),
+        pytest.param(pod("sick", exit_code=0), [], 1, False, id="not ready before down"),
     ],
 )
 def test_the_first_start_names_what_did_not_return(home, items, saved, present, replicas, is_missing):
     items.update(pods=present, replicasets=[controller(replicas)])
+    home.node("node-1").mkdir(parents=True)
+    home.ready_containers("node-1").write_text("old\nanother")
     restored.record({POD: json.dumps(saved).encode(), "/registry/pods/shop/corrupt": b"{"}, Spec("demo"), home)
 
     if is_missing:
@@ -82,6 +84,35 @@ def test_the_first_start_names_what_did_not_return(home, items, saved, present, 
     else:
         restored.verify_recorded(home, QUIET)
     assert home.unverified_restore.exists() == is_missing
+
+
+@pytest.mark.parametrize(
+    ("saved", "is_named"),
+    [(pod(exit_code=143), True), (pod(exit_code=143, ready_changed=BEFORE), False), (pod(exit_code=1), False)],
+)
+def test_a_backup_without_a_record_of_readiness_gets_a_warning_and_no_error(home, items, saved, is_named):
+    items["replicasets"] = [controller(1)]
+    restored.record({POD: json.dumps(saved).encode()}, Spec("demo"), home)
+    restored.verify_recorded(home, progress := MagicMock())
+    assert any("mk8s why replicaset/web" in call.args[0] for call in progress.note.mock_calls) == is_named
+    assert not home.unverified_restore.exists()
+
+
+@pytest.mark.parametrize("was_under_pressure", [False, True])
+def test_ready_workloads_do_not_count_on_a_node_that_has_come_under_pressure(
+    home, items, monkeypatch, was_under_pressure
+):
+    monkeypatch.setattr(verify, "provider_of", lambda _: SimpleNamespace(spec=Spec("demo"), is_running=lambda: True))
+    condition = {"type": "MemoryPressure", "status": str(was_under_pressure)}
+    items.update(pods=[pod()], nodes=[{"status": {"conditions": [condition]}}])
+    phase = verify.workloads(journal_of_up(home), QUIET, restarts_pods=False)
+    phase.check()
+    condition["status"] = "True"
+    if was_under_pressure:
+        phase.run()
+    else:
+        with pytest.raises(ClusterError, match="node-1 has MemoryPressure now"):
+            phase.run()
 
 
 def test_a_missing_workload_outlasts_ctrl_c_fails_once_and_is_named_until_it_is_deleted(home, items, monkeypatch):
