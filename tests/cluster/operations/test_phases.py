@@ -172,6 +172,25 @@ def test_ctrl_c_while_the_pods_stop_ends_an_operation_but_not_down(home, monkeyp
     assert not home.path.exists()
 
 
+def test_sigterm_reaches_the_rootless_part_of_an_operation_that_ignores_ctrl_c():
+    program = """
+import os, signal, time
+from minik8s.cluster.host.networking import rootless
+signal.signal(signal.SIGINT, signal.SIG_IGN)
+signal.signal(signal.SIGTERM, signal.default_int_handler)
+def work():
+    while open(f"/proc/{os.getppid()}/stat").read().rpartition(")")[2].split()[0] != "S":  # until it waits for us
+        time.sleep(0.01)
+    os.kill(os.getppid(), signal.SIGTERM)
+    time.sleep(60)
+try:
+    rootless._run_in_fork(work)
+except KeyboardInterrupt:
+    print("interrupted")
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "interrupted\n"
+
+
 def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(home, monkeypatch):
     listener = socket.create_server(("127.0.0.1", 0))
     port = listener.getsockname()[1]

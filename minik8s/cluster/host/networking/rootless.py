@@ -146,7 +146,8 @@ def _run_in_fork(work: Callable[[], T]) -> T:
                 pickled = pipe_end.read()
                 break
             except KeyboardInterrupt:  # forward it to the child
-                os.kill(pid, signal.SIGINT)
+                ignores_sigint = signal.getsignal(signal.SIGINT) == signal.SIG_IGN  # as a script's background job does
+                os.kill(pid, signal.SIGTERM if ignores_sigint else signal.SIGINT)
     os.waitpid(pid, 0)
     if not pickled:
         raise ClusterError("the helper process in the cluster's namespaces was killed")
