@@ -137,7 +137,7 @@ class Kubeadm(Native):
 class Joined(Native):
     """A control plane has the claim, and a worker runs ``front``."""
 
-    front_node = "node-2"
+    front_node = "worker"
     machine_names = ("first", "worker")
 
     def registry(self):

@@ -1,11 +1,14 @@
 """The steps of the journey. After each, the application serves its data, and ``status`` and ``why`` find nothing."""
 
+import base64
 import contextlib
 import json
 import time
 
 import pytest
+import yaml
 
+from tests.e2e import compose_stack
 from tests.e2e.clone import require_previous_release
 from tests.e2e.journey import application, deployments
 from tests.waiting import holds
@@ -25,6 +28,13 @@ DEPLOYMENTS = [
         marks=[pytest.mark.binary("newuidmap"), pytest.mark.xdist_group("journey,rootless")],
     ),
     pytest.param(deployments.Native, id="native", marks=pytest.mark.xdist_group("journey,native")),
+    # In the worker of the other stacks: several at once starve each other on two cores.
+    pytest.param(
+        deployments.Compose,
+        id="compose",
+        marks=[*compose_stack.MARKS, pytest.mark.xdist_group("cluster,deployment=compose")],
+    ),
+    pytest.param(deployments.Kubeadm, id="kubeadm", marks=pytest.mark.xdist_group("journey,kubeadm")),
 ]
 #: Ends a hang. It has room for a node that was NotReady, and for a container's back-off.
 _SECONDS = 180
@@ -96,6 +106,16 @@ def has_wider_port_range(deployment):
     return True
 
 
+def request_with_credentials(deployment):
+    """Copy the credentials in the user's kubeconfig, and return a command that prints the API's status for them."""
+    kubeconfig = yaml.safe_load(deployment.shell(f"cat {deployment.kubeconfig}"))
+    user = kubeconfig["users"][0]["user"]
+    copy = deployment.clone.folder / "credentials.pem"
+    copy.write_bytes(b"".join(base64.b64decode(user[f"client-{part}-data"]) for part in ("certificate", "key")))
+    url = f"{kubeconfig['clusters'][0]['cluster']['server']}/api/v1/nodes"
+    return f"curl --silent --insecure --cert {copy} --output /dev/null --write-out '%{{http_code}}' {url}"
+
+
 def test_life_of_a_cluster(deployment):
     with step(deployment, "the previous release starts the application"), deployment.registry():
         deployment.create()
@@ -142,13 +162,13 @@ def test_life_of_a_cluster(deployment):
         assert_well(deployment, secret="second", note="third")  # a snapshot has no volumes
 
     with step(deployment, "rotate the CA"):
-        deployment.shell(f"cp {deployment.kubeconfig} leaked")
-        deployment.mk8s("get nodes --kubeconfig leaked")
+        request = request_with_credentials(deployment)
+        assert deployment.shell(request) == "200"
         deployment.rotate_ca()
         assert_well(deployment, secret="second", note="third")
         assert has_wider_port_range(deployment)
-        with pytest.raises(AssertionError, match="logged in"):
-            deployment.mk8s("get nodes --kubeconfig leaked --insecure-skip-tls-verify")
+        assert deployment.shell(request) == "401"
+        assert deployment.shell(request_with_credentials(deployment)) == "200"
 
     with step(deployment, "restore the previous release's backup over the cluster"):
         deployment.restore_over("old.tgz")
