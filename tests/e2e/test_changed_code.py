@@ -1,19 +1,29 @@
 """After the code changes under a running cluster, a restart runs only new code, and a crash points to an upgrade."""
 
+import shutil
 import subprocess
 import sys
 
 import pytest
 
-from tests.e2e.running import Running
-from tests.e2e.versions import next_version  # noqa: F401 - a fixture
+from minik8s import TOP_LEVEL
+from tests.e2e.running import ROOT, Running
 from tests.waiting import eventually
 
 
+@pytest.fixture
+def code(tmp_path):
+    """Return a directory with a copy of minik8s."""
+    for name in ("minik8s", *TOP_LEVEL):
+        # Other processes write bytecode meanwhile, to temporary files that they rename.
+        shutil.copytree(ROOT / name, tmp_path / "code" / name, ignore=shutil.ignore_patterns("*.pyc.*"))
+    return tmp_path / "code"
+
+
 @pytest.mark.long
-def test_a_restart_mixes_no_code_and_a_crash_is_explained(tmp_path, next_version):  # noqa: F811
+def test_a_restart_mixes_no_code_and_a_crash_is_explained(tmp_path, code):
     cluster = Running(tmp_path / "home", "pulled")
-    environment = {**cluster.environment, "PYTHONPATH": str(next_version)}
+    environment = {**cluster.environment, "PYTHONPATH": str(code)}
     advice = "run: mk8s upgrade --name pulled"
 
     def mk8s(*arguments):
@@ -22,7 +32,7 @@ def test_a_restart_mixes_no_code_and_a_crash_is_explained(tmp_path, next_version
         return subprocess.run(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def append(file, line):
-        (next_version / file).write_text(f"{(next_version / file).read_text()}{line}\n")
+        (code / file).write_text(f"{(code / file).read_text()}{line}\n")
 
     try:
         assert mk8s("up", "--nodes=0").returncode == 0

@@ -1,4 +1,4 @@
-"""Every cluster command on every provider. Compose is driven from an imitated Mac, which reaches only 127.0.0.1."""
+"""The cluster commands on every provider. Compose is driven from an imitated Mac, which reaches only 127.0.0.1."""
 
 import base64
 import json
@@ -59,23 +59,26 @@ COMMANDS = {
         "mkdir app; touch app/file; ./mk8s image build app --tag app:1 >out; ./mk8s image ls; ./mk8s image rm app:1 >out",
         r"app:1",
     ),
-    "snapshot": (
-        "./mk8s create configmap old; ./mk8s snapshot save one; ./mk8s delete configmap old;"
-        "./mk8s snapshot restore one; ./mk8s snapshot ls; ./mk8s get configmap old -o name",
-        r"\none\nconfigmap/old\n$",
-    ),
     "store": ("./mk8s store check", r"is sound"),
-    "upgrade": ("./mk8s upgrade; retry ./mk8s status", r"scheduler runs .*cluster \w+ runs "),
-    "rotate-ca": (
-        "cp home/default/kubeconfig leaked; ./mk8s rotate-ca; ./mk8s get nodes --kubeconfig leaked 2>&1 ||"
-        "./mk8s get pod keeper -o name",
-        r"CERTIFICATE_VERIFY_FAILED.*\npod/keeper\n$",
-    ),
     "backup, down": (
         "retry ./mk8s exec keeper -- sh -c 'echo kept >/data/file'; ./mk8s backup save saved.tgz;"
         f"{HOLD_SUBNET}; ./mk8s down --purge; ./mk8s backup restore saved.tgz --name other; ./mk8s up --name other;"
         "rm -r held; retry ./mk8s exec keeper -- cat /data/file",
         r"is gone.*is restored.*restored workloads are ready.*\nkept\n$",
+    ),
+}
+#: The journey has these on every deployment, but under Compose without ``mk8s`` on the host.
+COMPOSE_COMMANDS = {
+    "snapshot": (
+        "./mk8s create configmap old; ./mk8s snapshot save one; ./mk8s delete configmap old;"
+        "./mk8s snapshot restore one; ./mk8s snapshot ls; ./mk8s get configmap old -o name",
+        r"\none\nconfigmap/old\n$",
+    ),
+    "upgrade": ("./mk8s upgrade; retry ./mk8s status", r"scheduler runs .*cluster \w+ runs "),
+    "rotate-ca": (
+        "cp home/default/kubeconfig leaked; ./mk8s rotate-ca; ./mk8s get nodes --kubeconfig leaked 2>&1 ||"
+        "./mk8s get pod keeper -o name",
+        r"CERTIFICATE_VERIFY_FAILED.*\npod/keeper\n$",
     ),
 }
 
@@ -129,11 +132,17 @@ class TestCommands:
 
     @pytest.mark.parametrize("command", COMMANDS)
     def test_command_works(self, folder, command, request):
-        script, pattern = COMMANDS[command]
-        output = shell(folder, script)
-        assert re.search(pattern, output, re.DOTALL), output
+        assert_prints(folder, *COMMANDS[command])
         if request.node.callspec.id == "compose-status":
             assert_renewal_reaches_the_host(folder)
+        if request.node.callspec.id == "compose-store":
+            for script, pattern in COMPOSE_COMMANDS.values():
+                assert_prints(folder, script, pattern)
+
+
+def assert_prints(folder, script, pattern):
+    output = shell(folder, script)
+    assert re.search(pattern, output, re.DOTALL), output
 
 
 def assert_renewal_reaches_the_host(folder):

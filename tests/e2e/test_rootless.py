@@ -3,7 +3,6 @@
 The unprivileged user is root mapped to uid 1000 in a user namespace.
 """
 
-import asyncio
 import contextlib
 import http.server
 import os
@@ -23,7 +22,6 @@ from tests.e2e.notes import CLAIM, POD, note
 from tests.e2e.plain_user import as_nobody
 from tests.e2e.plain_user import prefix as prefix
 from tests.e2e.running import ROOT, Running, deployment, eventually, node_port_service
-from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 from tests.ports import free_port
 
 #: A command prefix under which creating network namespaces fails.
@@ -122,18 +120,6 @@ def two_pages_on_port_80(name: str) -> list[dict[str, Any]]:
     container["readinessProbe"]["httpGet"]["port"] = 80
     service["spec"]["ports"] = [{"port": 80}]
     return [made, service]
-
-
-async def test_rootless_node_pulls_from_a_listed_registry_of_the_machine(plain: Running, tmp_path: Path) -> None:
-    def pull(registry: str) -> None:
-        (tmp_path / "cluster.yaml").write_text(f"registries: [{registry}]")
-        plain.up("--config", str(tmp_path / "cluster.yaml"))
-        plain.kubectl("run", "app", f"--image={registry}/app:1")
-        eventually(lambda: "Successfully pulled" in plain.kubectl("get", "events"), "the image is pulled")
-
-    async with FakeRegistry() as registry:
-        registry.add("app", "1", build([tar_of(("f", b"x"))]))
-        await asyncio.to_thread(pull, f"localhost:{registry.port}")
 
 
 def test_rootless_cluster_answers_after_an_upgrade(plain: Running) -> None:

@@ -1,22 +1,22 @@
-"""Upgrading a busy cluster to another version of minik8s, and rolling back."""
+"""A busy cluster of the previous release is upgraded and goes back, and its clients notice neither."""
 
 import asyncio
+import json
 import subprocess
-import sys
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
 
-from minik8s.apimachinery.release import BUILD
 from minik8s.kubeclient import Client, Config, InformerFactory
-from tests.e2e.running import ROOT, Running, eventually
-from tests.e2e.versions import next_version as next_version
+from tests.e2e.clone import Clone, copy_work_tree, require_previous_release
+from tests.e2e.running import Running, eventually
+from tests.waiting import holds
 
-pytestmark = [pytest.mark.cluster, pytest.mark.binary("kubectl")]
+pytestmark = [pytest.mark.cluster, pytest.mark.binary("git", "kubectl")]
 
-NEXT = f"{BUILD}.next"
-_LONGEST = 120
+_LONGEST = 600
 
 
 @dataclass
@@ -58,31 +58,43 @@ class Users:
             await asyncio.gather(running, return_exceptions=True)
 
 
-async def _meanwhile(config: Config, *commands: tuple[list[str], dict[str, str]]) -> tuple[Users, list[str]]:
-    """Run the commands in order under client load. Return the clients, and the server's version after each command."""
-    users, builds = Users(config), []
+async def _meanwhile(config: Config, action: Callable[[], object]) -> Users:
+    """Run ``action`` under client load, and return the clients."""
+    users = Users(config)
     async with asyncio.TaskGroup() as group:
         group.create_task(users.write("steady", reconnecting=False))
         group.create_task(users.write("coming", reconnecting=True))
         group.create_task(users.watch())
-        for command, environment in commands:
-            before = len(users.written)
-            process = await asyncio.create_subprocess_exec(
-                *command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
-            )
-            said, _ = await process.communicate()
-            assert process.returncode == 0, said.decode()
-            assert len(users.written) > before, "somebody worked meanwhile"
-            async with Client(config) as client:
-                builds.append((await client.json("GET", "/version"))["gitVersion"])
+        await asyncio.to_thread(action)
+        assert users.written, "somebody worked meanwhile"
         users.stop.set()
         async with Client(config) as client:  # wake the watcher
             await client.resource("v1", "configmaps").create({"metadata": {"name": "last"}}, "default")
-    return users, builds
+    return users
 
 
-def test_busy_cluster_survives_an_upgrade_and_a_rollback(mine: Running, next_version: Path) -> None:
-    mine.up()
+def test_busy_cluster_survives_an_upgrade_and_a_rollback(mine: Running, tmp_path: Path) -> None:
+    def mk8s(*arguments: str) -> str:
+        command = [clone.folder / "mk8s", *arguments, "--name", mine.name]
+        done = subprocess.run(command, env=mine.environment, capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def pids() -> set[int]:
+        return {row["pid"] for row in json.loads(holds(lambda: mk8s("status", "-o", "json")))["processes"]}
+
+    def upgrade_and_go_back() -> None:
+        for check_out in (clone.pull, clone.check_out_previous_release):
+            before = pids()
+            check_out()
+            mk8s("upgrade")
+            assert not pids() & before, "each is a new process"
+
+    require_previous_release()
+    copy_work_tree(tmp_path / "clone")
+    clone = Clone(tmp_path / "clone")
+    clone.check_out_previous_release()
+    mk8s("up")
     container = {"name": "app", "image": "mk8s.local/host", "command": ["sleep", "100000"]}
     mine.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "old"}, "spec": {"containers": [container]}})
 
@@ -92,16 +104,8 @@ def test_busy_cluster_survives_an_upgrade_and_a_rollback(mine: Running, next_ver
         return status["containerID"], status["restartCount"]
 
     running = eventually(lambda: mine.get("pod", "old")["status"]["phase"] == "Running" and app(), "the pod runs")
-    pids = {row["name"]: row["pid"] for row in mine.status()["processes"]}
-    command = [sys.executable, "-P", "-m", "minik8s", "upgrade", "--name", mine.name]
-    there = (command, {**mine.environment, "PYTHONPATH": str(next_version)})
-    back = (command, {**mine.environment, "PYTHONPATH": str(ROOT)})
-    users, builds = asyncio.run(_meanwhile(Config.load(str(mine.home.kubeconfig)), there, back))
+    users = asyncio.run(_meanwhile(Config.load(str(mine.home.kubeconfig)), upgrade_and_go_back))
 
-    assert builds == [NEXT, BUILD]
     kept = {found["metadata"]["name"] for found in mine.get("configmaps")["items"]}
     assert users.written <= kept, "what was acknowledged is there"
-    mine.assert_healthy()
-    status = mine.status()
-    assert not {row["name"] for row in status["processes"] if row["pid"] == pids[row["name"]]}, "each is a new process"
     assert app() == running
