@@ -50,5 +50,6 @@ def test_small_stack_on_the_oldest_engine(clone: Composed) -> None:
         eventually(lambda: not stack.shell("docker ps --quiet"), "nothing runs", 240, interval=0.5)
         stack.shell("docker compose down")
         assert re.search(r"Local Volumes +[1-9]", stack.shell("docker system df"))
+        assert "Local Volumes space usage" in stack.shell("docker system df -v")
         stack.shell("docker compose down --volumes")
         assert_only_images_are_left(stack)
