@@ -89,10 +89,6 @@ def test_joined_hosts_pods_reach_all_others_and_the_host_can_leave(lan: Lan, fir
         assert not stranger.reaches(address, 8080, seconds=2), "who sets a route does not get in"
 
     assert_settings_reach_the_worker_unseen(first, second)
-    second.mk8s("upgrade", "--name", second.name)
-    second.assert_healthy()
-    [there] = (pod for pod in first.get("pods")["items"] if pod["metadata"]["labels"]["app"] == "there")
-    assert there["status"]["containerStatuses"] == pods["there"]["status"]["containerStatuses"]
 
     assert "leaves" not in second.down().stderr
     eventually(

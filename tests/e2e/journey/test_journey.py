@@ -35,6 +35,7 @@ DEPLOYMENTS = [
         marks=[*compose_stack.MARKS, pytest.mark.xdist_group("cluster,deployment=compose")],
     ),
     pytest.param(deployments.Kubeadm, id="kubeadm", marks=pytest.mark.xdist_group("journey,kubeadm")),
+    pytest.param(deployments.Joined, id="joined", marks=pytest.mark.xdist_group("journey,joined")),
 ]
 #: Ends a hang. It has room for a node that was NotReady, and for a container's back-off.
 _SECONDS = 180
