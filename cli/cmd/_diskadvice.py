@@ -29,6 +29,7 @@ _MEGABYTE = 10**6
 #: Less than this is not worth listing.
 _SMALLEST = _MEGABYTE // 2
 _FREE_SPACE = "Free disk space, for example with one of these commands. What they delete is lost."
+_IN_DOCKER = "The nodes use the disk of Docker's volumes. To see what takes it, run on the machine: docker system df -v"
 _WAIT = (
     "Wait: the node's condition ends five minutes after its disk has room, unless the kubelet's flags say otherwise."
 )
@@ -37,12 +38,14 @@ _WAIT = (
 async def with_usage(result: _ResultT, findings: list[Finding], session: Session) -> _ResultT:
     """Return a result whose ``findings``, which are about short disks, say what fills the cluster's own."""
     home = home_of(session.config)
-    if home is None or not home.exists():
+    if home is None:
         return result
-    spec = Spec.load(home)
+    if not home.exists() or (spec := Spec.load(home)).uses_compose:  # a clone's cluster has no folder
+        pressures = [each for each in findings if each.reason == "DiskPressure"]  # a full disk's report says it already
+        return _with(result, {id(each): replace(each, advice=f"{each.advice} {_IN_DOCKER}") for each in pressures})
     disk = diskspace.containing(home.path)
     local = [each for each in findings if each.reason == "DiskFull" or each.path[-1].name in spec.node_names]
-    if spec.uses_compose or disk is None or not local:
+    if disk is None or not local:
         return result
     explained = {}
     short = []
@@ -57,6 +60,11 @@ async def with_usage(result: _ResultT, findings: list[Finding], session: Session
         except (OSError, ClusterError) as error:
             return replace(result, notes=(*result.notes, f"cannot measure what the cluster uses: {error}"))
         explained[id(short[0])] = replace(short[0], details=details, advice=_FREE_SPACE)
+    return _with(result, explained)
+
+
+def _with(result: _ResultT, explained: dict[int, Finding]) -> _ResultT:
+    """Replace findings, which ``explained`` has by their ids."""
     return replace(result, findings=tuple(explained.get(id(each), each) for each in result.findings))
 
 
@@ -108,7 +116,7 @@ def _describe(use: Use, claims: dict[str, str], home: Home, spec: Spec) -> tuple
     """Return the name of a use, and the command that frees it. Deleting an object would need room in the store."""
     if use.kind is Kind.VOLUME:
         [path] = use.paths
-        empty = shlex.join(["find", "-H", str(path), "-mindepth", "1", "-delete"])
+        empty = shlex.join(["find", "-H", str(path), "-xdev", "-mindepth", "1", "-delete"])
         return claims.get(path.name, f"volume {path.name}"), _as_owner(empty, use.node, home, spec)
     if use.kind is Kind.LOGS:
         files = ["-H", *map(str, use.paths), "-type", "f", "-name", "*.log*"]

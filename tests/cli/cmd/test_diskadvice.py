@@ -88,3 +88,23 @@ def test_a_disk_that_has_room_again_needs_only_waiting(home):
     assert explained().advice.startswith("Wait")
     (home.path / "other").write_bytes(bytes(31 * MEGABYTE))
     assert explained().advice.startswith("Free disk space")
+
+
+def test_emptying_a_claim_keeps_a_disk_that_is_mounted_in_it(home):
+    volume = home.path / "nodes/node-1/local-volumes/pvc-1"
+    with sharing.own_disk(volume / "archive"):
+        (volume / "archive/kept").touch()
+        (volume / "file").write_bytes(bytes(9 * MEGABYTE))
+        fill(home)
+        subprocess.run(["sh", "-c", explained().details[2]], check=False)  # it cannot remove the mount point
+        assert sorted(path.name for path in volume.rglob("*")) == ["archive", "kept"]
+
+
+@pytest.mark.parametrize("is_a_clone", [True, False])
+def test_under_compose_the_advice_names_dockers_disk(home, is_a_clone):
+    if is_a_clone:
+        home.spec_file.unlink()
+    else:
+        Spec("default", settings={"compose": {}}).save(home)
+    finding = explained()
+    assert (finding.advice.endswith("docker system df -v"), finding.details) == (True, ())
