@@ -47,7 +47,7 @@ async def is_full(home: Home) -> bool:
 def compact(home: Home, progress: Progress) -> None:
     """Drop the history of a running store, and let it accept writes again. No object changes.
 
-    Raises ClusterError if the objects alone exceed the quota.
+    Raises ClusterError if the objects alone exceed the quota, or the disk is full.
     """
     provider = provider_of(home)
     if not provider.members():
@@ -55,6 +55,9 @@ def compact(home: Home, progress: Progress) -> None:
             "this machine has no store member: run this where one is, or use etcdctl on an external etcd"
         )
     provider.require_running()
+    for member in provider.members().values():
+        if diskspace.is_full(member.directory):  # the compaction's own write would stop it
+            raise ClusterError(f"compacting the store needs room, and there is {diskspace.no_space(member.directory)}")
     asyncio.run(_compact(home, progress))
 
 
