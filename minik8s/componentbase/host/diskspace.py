@@ -46,6 +46,13 @@ def is_full(path: Path) -> bool:
     return disk is not None and disk.is_full
 
 
+def is_same_disk(path: Path, other: Path) -> bool:
+    """Return whether two existing paths are on one disk, by its size: each of its subvolumes has its own device."""
+    first = os.statvfs(path)
+    second = os.statvfs(other)
+    return first.f_blocks * first.f_frsize == second.f_blocks * second.f_frsize
+
+
 def shortage(folder: Path, size: int) -> str:
     """Return a message if ``size`` more bytes in ``folder`` would all but fill its disk, and otherwise nothing."""
     disk = containing(folder)

@@ -34,6 +34,11 @@ def layer_directory() -> Path | None:
     return Path(on_node) if os.path.isabs(on_node) else _directory("XDG_DATA_HOME", "~/.local/share")
 
 
+def existing_directories() -> list[Path]:
+    """Return those of :func:`layer_directory` and :func:`location` that exist, each once. Raises CacheError."""
+    return [path for path in dict.fromkeys([layer_directory(), location()]) if path and os.path.isdir(path)]
+
+
 def _directory(base_variable: str, default_base: str) -> Path | None:
     in_compose = os.environ.get("MK8S_CONTAINERIZED")  # a container's home does not last
     chosen = os.environ.get(VARIABLE) or (OFF if in_compose else "")

@@ -12,6 +12,7 @@ with a cluster's folder, so :func:`hold` makes three:
 
 import hashlib
 import os
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -21,6 +22,7 @@ from minik8s.componentbase.host import imagecache, roots
 #: A store's layers, relative to its cluster's folder.
 STORE_LAYERS = "nodes/.images/layers"
 _HELD_BY = "held-by."
+_KEY = re.compile(r"[0-9a-f]{32}")
 _LEASE = "lease"
 
 
@@ -120,7 +122,7 @@ def _holders(entry: Path) -> list[str]:
 
 def _registered(directory: Path) -> dict[Path, Path]:
     stores = {}
-    for registration in _children(directory / "stores"):
+    for registration in (path for path in _children(directory / "stores") if _KEY.fullmatch(path.name)):
         with suppress(OSError):
             stores[registration] = registration.readlink()
     return stores
@@ -160,7 +162,7 @@ def needed(directory: Path) -> set[str]:
         except OSError:
             held[key] = {entry.name for entry, keys in holders.items() if key in keys}
             continue
-        entries = [directory / "layers" / target.name for target in targets if _leads_into(directory, target)]
+        entries = [directory / "layers" / target.name for target in targets if leads_into(directory, target)]
         held[key] = {entry.name for entry in entries}
         try:
             for entry in (entry for entry in entries if entry in holders and key not in holders[entry]):
@@ -181,9 +183,12 @@ def needed(directory: Path) -> set[str]:
     return names.union(*held.values())
 
 
-def _leads_into(directory: Path, entry: Path) -> bool:
+def leads_into(directory: Path, entry: Path) -> bool:
     """Return whether a link to ``entry`` means the one in ``directory``, to which it may have been moved since."""
-    return not os.path.exists(entry) or Path(os.path.realpath(entry)).parent == directory / "layers"
+    try:  # not by name, since a symlink or a mount gives the directory another
+        return Path(os.path.realpath(entry, strict=True)).parent.samefile(directory / "layers")
+    except OSError:
+        return True
 
 
 def _is_gone(layers: Path) -> bool:

@@ -288,3 +288,28 @@ def test_a_backup_takes_cached_layers_as_files_and_skips_deleted_ones(tmp_path):
     (layers / "deleted").symlink_to(tmp_path / "nowhere")
     names = [name for name, _ in _archive.walk(tmp_path, "nodes/.images/layers", lambda _: True)]
     assert names == [f"nodes/.images/layers{name}" for name in ("", "/cached", "/cached/bin")]
+
+
+@pytest.mark.parametrize("moved", ["cache", "cache/layers"])
+async def test_layers_stay_held_when_their_directory_is_replaced_by_a_symlink(registry, cluster, tmp_path, moved):
+    registry.add("app", "other", build([tar_of(("other", b""))]))
+    await cluster("a").pull(registry.name())
+    await cluster("b").pull(registry.name("other"))
+    store = cluster("b")
+    shutil.copytree(tmp_path / moved, tmp_path / "larger disk", symlinks=True)  # as with mv, no lease follows
+    shutil.rmtree(tmp_path / moved)
+    (tmp_path / moved).symlink_to(tmp_path / "larger disk")
+    store.remove(registry.name("other"))
+    LayerCache(imagecache.layer_directory()).prune()
+    assert file_in(cluster("a"), registry.name()).read_bytes() == b"content"
+
+
+async def test_pruning_a_directory_that_the_user_chose_keeps_their_files(registry, cluster, cache):
+    await cluster("a").pull(registry.name())
+    (cache.directory / "locks/backup.lock").write_text("theirs")
+    links = ("layers/unplugged", "stores/unplugged")
+    for name in links:
+        (cache.directory / name).symlink_to("/nowhere")
+    cache.prune()
+    assert (cache.directory / "locks/backup.lock").read_text() == "theirs"
+    assert all((cache.directory / name).is_symlink() for name in links)

@@ -146,3 +146,13 @@ def test_downloads_are_still_kept_in_the_cache_directory(home, registry, name):
         asyncio.run(store_of(home / "second").pull(name))
     assert (layer_of(home / "second") / "file").read_bytes() == b"content"
     assert os.listdir(imagecache.location()) == ["archives"]
+
+
+def test_layers_move_out_of_a_cache_that_has_become_a_symlink(home, name):
+    cluster = home / ".mk8s/old"
+    sharing.pull_as_released(cluster, name)
+    (home / ".cache/mk8s").rename(home / ".cache/moved")
+    (home / ".cache/mk8s").symlink_to("moved")
+    migrate()
+    assert not imagecache.needs_migration()
+    assert (layer_of(cluster) / "file").read_bytes() == b"content"

@@ -118,7 +118,11 @@ class _Move:
         found = []
         for layers in layerholds.stores(self._source.directory):
             with suppress(OSError):  # a store that cannot be read follows when it is next opened
-                found += [link for link, target in layerholds.links(layers).items() if target == entry.directory]
+                found += [
+                    link
+                    for link, target in layerholds.links(layers).items()
+                    if target.name == entry.directory.name and layerholds.leads_into(self._source.directory, target)
+                ]
         return found
 
     def _rename(self, entry: CachedLayer, new: CachedLayer) -> None:

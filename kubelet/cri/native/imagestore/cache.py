@@ -34,14 +34,17 @@ from typing import NamedTuple
 import orjson
 
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.host import imagecache, layerholds, statefile, trees
+from minik8s.componentbase.host import diskspace, imagecache, layerholds, statefile, trees
 from minik8s.kubelet.cri.native.imagestore import _locks
 from minik8s.kubelet.cri.native.imagestore._seals import Seals
 
 logger = logging.getLogger(__name__)
 
 _DEFAULT_SIZE = "10G"
+#: The names of our own files. A directory that the user has chosen may have others.
 _ENTRY = re.compile(r"[\w-]{24}\.[\w-]+\.[0-9a-f]{8}")
+#: The lock of a layer, or a probe.
+_LOCK = re.compile(r"[\w-]{24}|\.[0-9a-f]{16}")
 #: A kept download, whole or half written.
 _ARCHIVE = re.compile(r"[0-9a-f]{64}|\.[0-9a-f]{64}\.\d+")
 
@@ -194,8 +197,8 @@ class LayerCache:
 
     def entries(self) -> list[CachedLayer]:
         """Return all entries, the least recently used first."""
-        directories = (path for path in self._layers.glob("*") if _ENTRY.fullmatch(path.name))
-        directories = (path for path in directories if not path.is_symlink())  # one that is being migrated
+        # A symlink is an entry that is being migrated.
+        directories = (path for path in _named(self._layers, _ENTRY) if not path.is_symlink())
         return sorted(map(CachedLayer.read, directories), key=lambda entry: entry.used_at)
 
     def needed(self) -> set[str]:
@@ -238,26 +241,29 @@ class LayerCache:
     def prune(self) -> int:
         """Remove all that no store needs, and the kept downloads. Return the bytes freed."""
         freed = self.trim(0)
-        for link in self._layers.glob("*"):
+        for link in _named(self._layers, _ENTRY):
             if link.is_symlink() and not os.path.exists(link):  # of a migration that was killed
                 link.unlink(missing_ok=True)
-        for lock in (self.directory / "locks").glob("*"):
+        for lock in _named(self.directory / "locks", _LOCK):
             if lock.is_char_device():  # imagecache.create was killed
                 lock.unlink(missing_ok=True)
                 continue
             with suppress(OSError), _locks.held(lock, blocking=False):  # releasing it removes it
                 pass
-        for archive in (path for path in self._archives().glob("*") if _ARCHIVE.fullmatch(path.name)):
+        for archive in _named(self._archives(), _ARCHIVE):
             with suppress(FileNotFoundError):  # the cache may be cleaned at any moment
                 freed += archive.stat().st_size
                 archive.unlink()
         return freed
 
 
+def _named(folder: Path, pattern: re.Pattern[str]) -> list[Path]:
+    return [path for path in folder.glob("*") if pattern.fullmatch(path.name)]
+
+
 def existing() -> list[LayerCache]:
     """Return the user's shared layers, and any that are still in the cache directory. Raises CacheError."""
-    directories = dict.fromkeys([imagecache.layer_directory(), imagecache.location()])
-    return [LayerCache(directory) for directory in directories if directory and os.path.isdir(directory)]
+    return [LayerCache(directory) for directory in imagecache.existing_directories()]
 
 
 def free_disk(folder: Path, free: int | None) -> int:
@@ -267,8 +273,7 @@ def free_disk(folder: Path, free: int | None) -> int:
     """
     freed = 0
     for cache in existing():
-        # The devices would differ between the subvolumes of one disk.
-        if shutil.disk_usage(cache.directory).total == shutil.disk_usage(folder).total:
+        if diskspace.is_same_disk(cache.directory, folder):
             with _locks.held_directory(cache.directory):
                 freed += cache.prune() if free is None else cache.trim(sys.maxsize, free=free)
     return freed

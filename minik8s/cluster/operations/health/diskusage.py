@@ -4,14 +4,13 @@ import asyncio
 import contextlib
 import enum
 import os
-import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
 from minik8s.cluster.operations.lifecycle.down import with_pod_owners
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import du, imagecache, layerholds
+from minik8s.componentbase.host import diskspace, du, imagecache, layerholds
 
 
 class Kind(enum.Enum):
@@ -52,7 +51,7 @@ def _measure(home: Home, spec: Spec) -> list[Use]:
         Use(Kind.STORE, [home.path / "etcd"]),
     ]
     for use in uses:
-        use.paths = [path for path in use.paths if _is_on_disk_of(path, home.path)]
+        use.paths = [path for path in use.paths if os.path.isdir(path) and diskspace.is_same_disk(path, home.path)]
     sizes = asyncio.run(du.used([path.resolve() for use in uses for path in use.paths]))
     for use in uses:
         use.size = sum(sizes.get(path.resolve(), 0) for path in set(use.paths))
@@ -62,12 +61,7 @@ def _measure(home: Home, spec: Spec) -> list[Use]:
 def _unneeded_layers() -> list[Path]:
     entries = []
     with contextlib.suppress(imagecache.CacheError):
-        for directory in filter(None, {imagecache.layer_directory(), imagecache.location()}):
+        for directory in imagecache.existing_directories():
             needed = layerholds.needed(directory)
             entries += [entry for entry in directory.glob("layers/*") if entry.name not in needed]
     return entries
-
-
-def _is_on_disk_of(path: Path, folder: Path) -> bool:
-    # The devices would differ between the subvolumes of one disk.
-    return os.path.isdir(path) and shutil.disk_usage(path).total == shutil.disk_usage(folder).total
