@@ -306,7 +306,8 @@ def test_an_exported_kubeconfig_that_was_purged_does_not_lead_to_the_pods_servic
 def test_a_temporary_cluster_or_a_down_without_a_cluster_leaves_no_record(machine):
     with Home("test", machine.folder / "user/.mk8s/.temporary/one").locked(lambda: None):
         pass
-    subprocess.run([sys.executable, "-m", "minik8s", "down", "--purge"], check=True, capture_output=True)
+    # Without a name, it would point to a cluster that another user of this machine runs.
+    subprocess.run([sys.executable, "-m", "minik8s", "down", "--purge", "--name=absent"], check=True)
     assert not roots.had_cluster()
 
 
