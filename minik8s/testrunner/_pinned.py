@@ -60,7 +60,7 @@ def _unpacked(part: str, suite: str, packages: tuple[str, ...]) -> Path:
     with folder.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not folder.exists():
-            print(f"fetching {', '.join(packages)} of Debian {suite} into {folder}", flush=True)
+            print(f"fetching {', '.join(packages)} of Debian {suite} into {folder}", file=sys.stderr)
             _debian.unpack(suite, packages, folder)
     return folder / "usr"
 

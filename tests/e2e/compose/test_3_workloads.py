@@ -69,7 +69,8 @@ GATEWAY_API = [
 
 def test_examples_work_unchanged_after_a_rebuild(composed: Composed, workloads: None) -> None:
     """A rebuild gives the image a new ID, and the engine forgets the one from which the services run."""
-    composed.shell("docker compose build --provenance=true")
+    label = "services: {pki: {build: {labels: [rebuilt=yes]}}}"  # changes the ID, and no file
+    composed.shell(f"echo '{label}' | docker compose -f docker-compose.yml -f - build")
     composed.kubectl(*APPLY, stdin="\n".join(map(json.dumps, GATEWAY_API)))
     composed.kubectl("wait", "--for=condition=Established", "crd", "--all", "--timeout=80s")
     files = " ".join(f"-f examples/{name}.yaml" for name in EXAMPLES)

@@ -21,7 +21,7 @@ def test_the_image_alone_is_a_cluster_of_one_node(clone: Composed) -> None:
         clone.kubectl("apply", "-f", str(ROOT / "examples/01-hello.yaml"))
         clone.kubectl("rollout", "status", "deployment/hello", "--timeout=80s")
         clone.kubeconfig.unlink()
-        clone.shell(f"{stop} --timeout=60")  # for a busy machine
+        clone.shell(f"{stop} -t 60")  # for a busy machine
         assert terminal.process.wait(120) == 0
 
 

@@ -9,19 +9,8 @@
 set -euo pipefail
 suite=$1
 shift
-cache=${MK8S_ENGINES:-/var/cache/mk8s/engines}/$suite
-
-if [ ! -d "$cache/root" ]; then
-    mkdir -p "$cache"/{lists/partial,archives/partial,empty}
-    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $suite main" >"$cache/sources.list"
-    apt=(apt-get -qq -o "Dir::Etc::sourcelist=$cache/sources.list" -o "Dir::Etc::sourceparts=$cache/empty"
-        -o "Dir::State::lists=$cache/lists" -o "Dir::Cache=$cache" -o Dir::State::status=/dev/null -o APT::Sandbox::User=root)
-    "${apt[@]}" update
-    (cd "$cache/archives" && "${apt[@]}" download containerd docker.io)
-    for package in "$cache"/archives/*.deb; do dpkg -x "$package" "$cache/unpacked"; done
-    mv "$cache/unpacked" "$cache/root"
-fi
-export PATH=$cache/root/usr/sbin:$cache/root/usr/bin:$PATH
+python=$(dirname "$(readlink -f "$0")")/../../../.venv/bin/python
+PATH=$("$python" -c 'import sys; from minik8s.testrunner import _pinned; print(_pinned.docker_path(sys.argv[1]))' "$suite"):$PATH
 containerd --version
 dockerd --version
 

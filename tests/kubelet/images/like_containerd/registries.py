@@ -94,6 +94,7 @@ def redirected(kinds, prepare_target=lambda target: None, code=307):
 
 
 def refuses_credentials(target):
+    target.host = f"localhost:{target.server_port}"  # newer versions of Go pass credentials on to another port
     target.habits.append(lambda request, _: Response(400) if "authorization" in request.headers else None)
 
 
