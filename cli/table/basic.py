@@ -88,7 +88,7 @@ INTERMEDIATE = (
         "TYPE [--recursive=FALSE|TRUE] [--api-version=api-version-group]",
         """
         --api-version='': use this API version, such as apps/v1
-        --output='plaintext': output format; only plaintext is supported
+        -o, --output='plaintext': output format; only plaintext is supported
         --recursive=false: list all nested fields, without their descriptions
         """,
         "mk8s explain deployment.spec.strategy",

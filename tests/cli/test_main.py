@@ -14,7 +14,7 @@ from minik8s.cli.root import load
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, find, subcommands_of
 from minik8s.cli.table.diagnosis import WHY
 from minik8s.cli.table.tracing import TRACING
-from tests.cli.conftest import HAS_KUBECTL_1_33, KUBECTL, NEEDS_KNOWN_KUBECTL
+from tests.cli.conftest import KUBECTL, NEEDS_KNOWN_KUBECTL
 from tests.cli.pairs import outcomes, server, sockets
 from tests.conftest import REPOSITORY
 from tests.docs import reference
@@ -76,14 +76,13 @@ LACKING = {
 }  # fmt: skip
 
 
-#: The flags of kubectl 1.33 that 1.32 lacks or declares differently.
-SINCE_1_33 = {"explain": {"output": ("", "plaintext")}}
-#: The same for kubectl 1.36, whose flags are ours, against 1.33. It also has ``kuberc``.
+#: The flags of kubectl 1.36, which are ours, that 1.32 or 1.33 lack or declare differently. It also has ``kuberc``.
 SINCE_1_36 = {
     **{name: {"detach-keys": ("", "ctrl-p,ctrl-q")} for name in ("attach", "run")},
     "autoscale": {"cpu": ("", ""), "memory": ("", "")},
     "debug": {"profile": ("", "general")},
     "diff": {"show-secrets": ("", "false")},
+    "explain": {"output": ("o", "plaintext")},
     "wait": {"for": ("", "[]")},
 }
 
@@ -122,8 +121,6 @@ def test_command_flags_match_kubectl() -> None:
     with ThreadPoolExecutor(4) as pool:
         theirs = list(pool.map(flags_of_kubectl, [command.name for command in commands]))
     for command, known in zip(commands, theirs, strict=True):
-        if not HAS_KUBECTL_1_33:
-            known.update(SINCE_1_33.get(command.name, {}))
         known.update(SINCE_1_36.get(command.name, {}))
         for flag in flags_of(command.flags):
             if flag.name in OTHERWISE or (flag.name in MORE and flag.name not in known):
