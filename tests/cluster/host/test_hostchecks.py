@@ -29,7 +29,13 @@ ISOLATED = ("unshare", "--net", "--cgroup", "--pid", "--kill-child", "--mount-pr
 #: A machine that has everything. A test's script changes it, and may set ``become``: what goes before the command.
 MACHINE = """set -e
 ip link set lo up; mount -t tmpfs run /run
-hide() { for name; do ! found=$(command -v "$name") || mount --bind /dev/null "$(realpath "$found")"; done; }
+hide() {
+    for name; do
+        for folder in $(echo "$PATH" | tr : ' '); do
+            [ ! -f "$folder/$name" ] || mount --bind /dev/null "$(realpath "$folder/$name")"
+        done
+    done
+}
 put() { file=$(mktemp -p /run); printf "$2" >"$file"; mount --bind "$file" "$1"; }
 cgroup2() { umount -l /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; }
 user() { become="unshare --user --map-user=1000 --map-group=1000"; }

@@ -3,8 +3,10 @@
 import os
 import re
 
+import pytest
+
 from minik8s.kubelet.network.namespaces import entered
-from minik8s.testrunner._pinned import OLDEST_SUITE
+from minik8s.testrunner._pinned import OLDEST_SUITE, docker_path
 from tests.e2e.compose.journey import MARKS, Terminal, assert_only_images_are_left, curl
 from tests.e2e.compose_stack import IMAGE, Composed, run
 from tests.e2e.private_engine import private_engine
@@ -36,6 +38,13 @@ def test_the_course_keeps_the_learners_files_on_the_host(clone: Composed, tmp_pa
     assert list(tmp_path.glob("mk8s-course/**/hello.yaml"))
 
 
+@pytest.fixture(scope="module")
+def oldest_engine() -> None:
+    """Download it before the test enters the engine's network, which has no route out."""
+    docker_path(OLDEST_SUITE)
+
+
+@pytest.mark.usefixtures("oldest_engine")
 def test_small_stack_on_the_oldest_engine(clone: Composed) -> None:
     """That is Docker 20.10 in Debian 12, with the classic image store."""
     with private_engine(suite=OLDEST_SUITE) as engine, entered(engine.network):
