@@ -28,6 +28,7 @@ pytest_plugins = [
     "tests.production",
     "tests.seeds",
     "tests.selection",
+    "tests.shards",
     "tests.timeouts",
 ]
 

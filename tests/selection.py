@@ -78,7 +78,7 @@ def _long_functions(file: str) -> list[str]:
     return [functions or "*" for files, _, functions in rows if fnmatch.fnmatchcase(file, files)]
 
 
-def _is_long(item: pytest.Item) -> bool:
+def is_long(item: pytest.Item) -> bool:
     function = item.name.partition("[")[0]
     if any(fnmatch.fnmatchcase(function, pattern) for pattern in _long_functions(item.nodeid.partition("::")[0])):
         return True
@@ -150,7 +150,7 @@ def _is_wanted(item: pytest.Item) -> bool:
         return False
     if options.quick and any(fnmatch.fnmatchcase(item.nodeid, f"tests/{pattern}*") for pattern in quick_exceptions()):
         return False
-    if options.long and not _is_long(item):
+    if options.long and not is_long(item):
         return False
     return options.matrix or "matrix" not in markers
 
@@ -158,7 +158,7 @@ def _is_wanted(item: pytest.Item) -> bool:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     wanted = [item for item in items if _is_wanted(item)]
     if _is_default_tier(config):
-        wanted = [item for item in wanted if not _is_long(item)]
+        wanted = [item for item in wanted if not is_long(item)]
     config.hook.pytest_deselected(items=list(set(items).difference(wanted)))
     items[:] = wanted
 

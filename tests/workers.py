@@ -11,12 +11,15 @@ a kernel setting or the packet filter uses a network namespace.
 """
 
 import contextlib
+import functools
 import math
+from collections import defaultdict
 from pathlib import Path, PurePath
 
 import psutil
 
 from minik8s.componentbase.host import system
+from tests import times
 
 #: A single worker leaves its core idle nearly half of the time, waiting for processes, leases and grace periods.
 PER_CORE = 2
@@ -31,31 +34,10 @@ _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
 #: Directories whose files share one server, which takes longer to start than they take to run.
 TOGETHER = ("tests/apiserver/fuzz", "tests/addons/dashboard")
 
-#: The slowest units start first, so that no worker is left running one alone at the end.
-FIRST = (
-    "tests/e2e/compose",
-    "tests/outages",
-    "tests/behaviour",
-    "tests/e2e/test_new_ca.py",
-    "tests/durability",
-    "tests/learn",
-    "tests/apiserver/kubectl_matrix",
-    "tests/e2e",
-    "tests/security",
-    "tests/operatorcheck",
-    "tests/addons/dashboard",
-    "tests/test_packaging.py",
-    "tests/anyday",
-    "tests/addons/federation",
-    "tests/docs",
-    "tests/installer",
-    "tests/diagnosis",
-    "tests/kubelet",
-    "tests/apiserver",
-    "tests/testing",
-    "tests/etcd_raft",
-    "tests/simulation",
-)
+#: A directory whose files build on each other, in the order of their names.
+_IN_ORDER = "tests/e2e/compose"
+#: Slower units start first, so that no worker is left running one alone at the end.
+_SLOW_SECONDS = 30
 
 
 def count(per_core: float = PER_CORE) -> int:
@@ -71,7 +53,19 @@ def unit(path: str) -> str:
     return next((folder for folder in TOGETHER if PurePath(path).is_relative_to(folder)), path)
 
 
-def rank(path: str) -> int:
+def rank(path: str) -> float:
     """Return a unit's start priority, lowest first. Units of equal rank start in name order."""
-    places = [number for number, place in enumerate(FIRST) if PurePath(path).is_relative_to(place)]
-    return places[0] if places else len(FIRST)
+    seconds = _durations().get(_ranked_unit(path), 0)
+    return -seconds if seconds > _SLOW_SECONDS else 0
+
+
+def _ranked_unit(path: str) -> str:
+    return _IN_ORDER if PurePath(path).is_relative_to(_IN_ORDER) else unit(path)
+
+
+@functools.cache
+def _durations() -> dict[str, float]:
+    durations: defaultdict[str, float] = defaultdict(float)
+    for file, cost in times.read().items():
+        durations[_ranked_unit(file)] += cost.wall
+    return durations

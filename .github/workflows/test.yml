@@ -1,3 +1,4 @@
+# Each job is a step of .ci/run. tests/test_shards.py checks that none is missing.
 name: test
 on:
   push:
@@ -5,13 +6,31 @@ on:
   pull_request:
 permissions:
   contents: read
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
-  test:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
+  run:
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [user, checks, root, components, clusters, compose, journey]
+        python: ["3.13"]
+        include:
+          - {step: user, python: "3.12"}
+          - {step: root, python: "3.11"}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
-        with: {fetch-depth: 0, persist-credentials: false}
-      # The tests of rootless clusters need user namespaces, which Ubuntu restricts.
-      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: sudo .ci/run
+        with: {fetch-depth: 0, persist-credentials: false}  # the journey starts from the previous release
+      - uses: ./.github/actions/prepare
+        with:
+          python: ${{ matrix.python }}
+      - run: sudo .ci/run ${{ matrix.step }} --record-times=build/results/times.jsonl --junitxml=build/results/junit.xml
+      - uses: actions/upload-artifact@v7
+        if: ${{ !cancelled() }}
+        with:
+          name: ${{ matrix.step }}-${{ matrix.python }}
+          path: build/results
+          if-no-files-found: ignore

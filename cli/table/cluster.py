@@ -390,6 +390,7 @@ behind NAT
         --quick=false: run a minute of tests from every package, with one real cluster; needs no root, apt or Docker
         --all=false: also check types and run the long tests, such as Compose's; as root, install what they need
         --long=false: run only what --all adds, without the checks
+        --shard=None <NAME>: run one part of what CI runs (tests/shards.txt); as root, install what it needs
         --changed=false: run the tests that uncommitted changes and this branch's commits can affect
         --since=None <COMMIT>: like --changed, for all changes since COMMIT
         --guest=None <[full|short]>: instead, run the tests in an emulated Debian 13 with systemd and cgroup v2; \

@@ -17,7 +17,8 @@ from pathlib import Path
 from minik8s import checkout
 from minik8s.checkout import ROOT
 from minik8s.cli.util.arguments import parser_for
-from minik8s.testrunner import _coverage, prerequisites
+from minik8s.cluster import ClusterError
+from minik8s.testrunner import _coverage, _pinned, prerequisites
 
 CHECKS = (
     ("format", ["ruff", "format", "--check", "--quiet"]),
@@ -81,6 +82,8 @@ def main(argv: list[str]) -> int:
     options, pytest_arguments = parser.parse_known_args(argv)
     selectors = _selector_flags(options)
     modes = [f"--{name}" for name in ("all", "long", "guest", "checks") if getattr(options, name)]
+    if options.shard is not None:
+        modes.append(f"--shard={options.shard}")
     exclusive = [*selectors[:1], *modes]
     if len(exclusive) > 1:
         parser.error(f"{exclusive[0]} cannot go with {exclusive[1]}")
@@ -109,11 +112,24 @@ def main(argv: list[str]) -> int:
 
     command = _pytest(not options.skips, [*selectors, *modes, *pytest_arguments])
     with _coverage.measured() if options.coverage else contextlib.nullcontext():
-        if selectors or any(map(_SELECTS.fullmatch, pytest_arguments)):
+        is_selection = selectors or any(map(_SELECTS.fullmatch, pytest_arguments))
+        if is_selection and options.shard is None:
             # A selection of tests runs with the programs that the machine has, and without the checks.
             return _run(command)
         advice = prerequisites.ensure(prerequisites.SUITE) if modes else ""
-        return _run(command, advice, with_checks=not options.long, with_types=options.all)
+        if modes and "--matrix" in pytest_arguments:
+            advice = "\n".join(filter(None, [advice, _provide_older_kubectls()]))
+        with_checks = not options.long and options.shard is None
+        return _run(command, advice, with_checks=with_checks, with_types=options.all)
+
+
+def _provide_older_kubectls() -> str:
+    """Fetch the kubectls of the matrix. Return why one is missing, or an empty string."""
+    try:
+        _pinned.provide_older_kubectls(prerequisites.TOOLS)
+    except ClusterError as error:
+        return f"Tests that need an older kubectl are skipped: {error}"
+    return ""
 
 
 def _selector_flags(options: argparse.Namespace) -> list[str]:

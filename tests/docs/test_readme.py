@@ -1,7 +1,7 @@
 """The README's ``./mk8s`` commands run in their order on one cluster of a plain user, and print what it shows.
 
 Its Compose commands run in ``e2e/compose``, its pytest example in ``macos/test_commands.py``, an installation
-with pip in ``test_packaging.py``, and ``./mk8s test`` in ``testrunner/test_command.py``.
+with pip in ``test_packaging.py``, and ``./mk8s test`` in ``tests/readme_user.py``.
 """
 
 import re

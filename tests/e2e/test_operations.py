@@ -1,7 +1,8 @@
 """Every operation on the runner may fail or be killed at every phase.
 
 Afterwards a cluster with a volume and a fail-closed webhook serves as before, or does so once the command is repeated.
-A seed draws the sample. ``MK8S_OPERATION_FAULTS=all`` runs every case, and a number is another seed.
+``--all`` runs a seeded sample, and ``--matrix`` or ``.ci/repeat`` every case. ``MK8S_OPERATION_FAULTS`` is another seed,
+or ``all``.
 """
 
 import contextlib
@@ -49,6 +50,10 @@ SEED = os.environ.get("MK8S_OPERATION_FAULTS", "41")
 #: Only a rotation can lock the webhook out, so the sample always has one.
 ROTATIONS = [case for case in CASES if case.id.startswith("rotate-ca")]
 SAMPLE = [random.Random(SEED).choice(cases) for cases in (ROTATIONS, CASES[len(ROTATIONS) :])]
+MARKED_CASES = [
+    case if SEED == "all" or case in SAMPLE else pytest.param(*case.values, id=case.id, marks=pytest.mark.matrix)
+    for case in CASES
+]
 WEBHOOK = """
 import http.server, json, signal, ssl, sys
 class Allow(http.server.BaseHTTPRequestHandler):
@@ -164,7 +169,7 @@ def test_a_rotation_that_an_earlier_release_left_halfway_is_finished(guarded):
     assert guarded.get("configmap", "kube-root-ca.crt")["data"]["ca.crt"] == (guarded.home.pki / "ca.crt").read_text()
 
 
-@pytest.mark.parametrize(("command", "phase", "fault"), [*(CASES if SEED == "all" else SAMPLE), CTRL_C])
+@pytest.mark.parametrize(("command", "phase", "fault"), [*MARKED_CASES, CTRL_C])
 def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(
     guarded, lan, scenario, command, phase, fault
 ):

@@ -96,7 +96,10 @@ def test_other_options_leave_the_suite_whole(word):
     assert not command._SELECTS.fullmatch(word)
 
 
-@pytest.mark.parametrize(("arguments", "installs"), [([], False), (["--no-skips"], False), (["--all"], True)])
+@pytest.mark.parametrize(
+    ("arguments", "installs"),
+    [([], False), (["--no-skips"], False), (["--all"], True), (["--shard=root", "-m", "docker"], True)],
+)
 def test_only_a_long_tier_installs_packages(monkeypatch, arguments, installs):
     requests = []
     monkeypatch.chdir(command.ROOT)
