@@ -12,7 +12,7 @@ import posixpath
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -24,6 +24,7 @@ from minik8s.kubelet.cri._build import baselayers, dockerignore
 from minik8s.kubelet.cri.native.images import HOST_PREFIX, NativeImages, RuntimeMode
 from minik8s.kubelet.cri.native.imagestore.archive import checked_names, layers_of, opened
 from minik8s.kubelet.cri.native.imagestore.manifest import Blob, InvalidImage, LayerTooLarge
+from minik8s.kubelet.cri.native.imagestore.registry import choose
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
 from minik8s.kubelet.images import folder, hostimage, progress, replaced
@@ -62,7 +63,7 @@ class ImageBackend(Protocol):
         """Describe an image to build on, without the files of its layers."""
 
     async def takes_omitted_layers(self) -> bool:
-        """Return whether :meth:`load` takes an archive that omits layers which the backend has."""
+        """Return whether :meth:`load` takes an archive in Docker's format that omits layers which the backend has."""
 
     async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
         """Write the archives of an image's layers into ``scratch``. Return those that can be had, by diff id."""
@@ -223,7 +224,19 @@ class _ContainerdBackend:
     async def base(self, image: Image) -> folder.Base:
         described = await self._images.configuration(image)
         on_host = hostimage.is_built_on_host(image.repo_tags)
-        return folder.Base(described["config"], described["rootfs"]["diff_ids"] or [], on_host=on_host)
+        diff_ids = described["rootfs"]["diff_ids"] or []
+        return folder.Base(described["config"], diff_ids, on_host=on_host, descriptors=await self._layers(image))
+
+    async def _layers(self, image: Image) -> list[dict[str, Any]]:
+        """Return the layers that an image's manifest lists. The list is empty if that manifest cannot be told."""
+        digest = await self._images.manifest_digest([*image.repo_tags, *image.repo_digests, image.id][0])
+        try:
+            manifest = await self._images.document(digest)
+            while "manifests" in manifest:
+                manifest = await self._images.document(choose(manifest))
+        except RuntimeServiceError:  # containerd has chosen another platform, or the name has just gone
+            return []
+        return manifest["layers"] if manifest["config"]["digest"] == image.id else []
 
     async def takes_omitted_layers(self) -> bool:
         return False
@@ -350,12 +363,12 @@ async def _base(images: ImageBackend, options: argparse.Namespace, scratch: Path
     if image is None:
         raise RuntimeServiceError(f"--from {name}: the image was removed after its pull")
     base = await images.base(image)
-    if not options.output and await images.takes_omitted_layers():
+    if not options.output and (base.descriptors or await images.takes_omitted_layers()):
         return base
     files = await images.export(image, base.diff_ids, scratch)
     if files.keys() != set(base.diff_ids):
         raise RuntimeServiceError(f"--from {name}: the archive of its layers is gone: load, build or pull it again")
-    return dataclasses.replace(base, files=files)
+    return dataclasses.replace(base, files=files, descriptors=())
 
 
 async def _adopt(images: ImageBackend, options: argparse.Namespace) -> None:
@@ -372,6 +385,16 @@ async def _held(images: ImageBackend, options: argparse.Namespace) -> None:
     """Print those of these layers that the native store has."""
     assert isinstance(images, _NativeBackend)
     print(*await images.store.held_layers(options.diff_ids), sep="\n")
+
+
+async def _descriptors(images: ImageBackend, options: argparse.Namespace) -> None:
+    """Print containerd's descriptors for the layers of these images, as a JSON object by diff id."""
+    descriptors: dict[str, Mapping[str, Any]] = {}
+    for name in options.names:
+        if image := await images.service.image_status(name):
+            base = await images.base(image)
+            descriptors.update(zip(base.diff_ids, base.descriptors, strict=False))  # there may be none
+    print(orjson.dumps(descriptors).decode())
 
 
 async def _thin(images: ImageBackend, options: argparse.Namespace) -> None:
@@ -463,6 +486,7 @@ def main(argv: list[str] | None = None) -> int:
     adopt.add_argument("--id", default="", help="the id that the image must have")
     adopt.add_argument("--replaces", default="", help="the id of the image that had the name before")
     commands.add_parser("held", help=_held.__doc__).add_argument("diff_ids", nargs="*")
+    commands.add_parser("descriptors", help=_descriptors.__doc__).add_argument("names", nargs="*")
     thin = commands.add_parser("thin", help=_thin.__doc__)
     thin.add_argument("archive")
     thin.add_argument("--output", required=True)
@@ -472,7 +496,7 @@ def main(argv: list[str] | None = None) -> int:
     options = parser.parse_args(argv)
     handlers: dict[str, Callable[[ImageBackend, argparse.Namespace], Coroutine[Any, Any, None]]]
     handlers = {"load": _load, "build": _build, "pull": _pull, "rm": _rm, "ls": _ls}
-    handlers |= {"adopt": _adopt, "held": _held, "thin": _thin}
+    handlers |= {"adopt": _adopt, "held": _held, "descriptors": _descriptors, "thin": _thin}
 
     async def run() -> None:
         images = _select_backend(options)

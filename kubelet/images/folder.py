@@ -1,5 +1,7 @@
 """Builds an image whose top layer is a directory, in Docker's archive format, which every runtime can load.
 
+Only an archive that omits containerd's own layers is an OCI layout, since containerd takes that in no other format.
+
 In the image, files belong to root and keep their mode and modification time. Sockets are left out. The build is
 reproducible: an unchanged directory gives the same image.
 """
@@ -20,6 +22,7 @@ import orjson
 from minik8s.kubelet.images.host import ARCHITECTURES, PROGRAMS
 
 _BLOCK = tarfile.BLOCKSIZE
+_OCI = "application/vnd.oci.image"
 
 
 @dataclass(frozen=True)
@@ -41,12 +44,14 @@ class Base:
     - ``config`` is that section of its configuration, and ``diff_ids`` are its layers, the lowest first.
     - ``files`` are the archives of its layers, by diff id. The runtime must have the layers that are not among them.
     - ``on_host`` says that it is built on the host image.
+    - ``descriptors`` are its layers as its manifest in containerd lists them. They replace ``files``.
     """
 
     config: Mapping[str, Any] = field(default_factory=dict)
     diff_ids: Sequence[str] = ()
     files: Mapping[str, Path] = field(default_factory=dict)
     on_host: bool = False
+    descriptors: Sequence[Mapping[str, Any]] = ()
 
 
 class _Hashing:
@@ -103,15 +108,38 @@ def write(
             "rootfs": {"type": "layers", "diff_ids": [*base.diff_ids, "sha256:" + layer.hasher.hexdigest()]},
         }
     )
-    image_id = hashlib.sha256(config).hexdigest()
-    layers = [*map(_layer_entry, base.diff_ids), "layer.tar"]
-    manifest = orjson.dumps([{"Config": f"{image_id}.json", "RepoTags": [name, *aliases], "Layers": layers}])
-    for entry, data in ((f"{image_id}.json", config), ("manifest.json", manifest)):
+    if base.descriptors:
+        top_entry = f"blobs/sha256/{layer.hasher.hexdigest()}"
+        own = {"mediaType": f"{_OCI}.layer.v1.tar", "digest": f"sha256:{layer.hasher.hexdigest()}", "size": layer.size}
+        documents = _oci_documents([name, *aliases], config, [*base.descriptors, own])
+    else:
+        top_entry = "layer.tar"
+        documents = _docker_documents([name, *aliases], config, [*map(_layer_entry, base.diff_ids), top_entry])
+    for entry, data in documents.items():
         target.write(_header(entry, len(data)) + data)
         _pad(target, len(data))
     target.write(bytes(2 * _BLOCK))
     target.seek(0)
-    target.write(_header("layer.tar", layer.size))
+    target.write(_header(top_entry, layer.size))
+
+
+def _docker_documents(names: list[str], config: bytes, layers: list[str]) -> dict[str, bytes]:
+    entry = f"{hashlib.sha256(config).hexdigest()}.json"
+    return {entry: config, "manifest.json": orjson.dumps([{"Config": entry, "RepoTags": names, "Layers": layers}])}
+
+
+def _oci_documents(names: list[str], config: bytes, layers: list[Mapping[str, Any]]) -> dict[str, bytes]:
+    documents = {"oci-layout": orjson.dumps({"imageLayoutVersion": "1.0.0"})}
+
+    def add(kind: str, data: bytes) -> dict[str, Any]:
+        digest = hashlib.sha256(data).hexdigest()
+        documents[f"blobs/sha256/{digest}"] = data
+        return {"mediaType": f"{_OCI}.{kind}.v1+json", "digest": f"sha256:{digest}", "size": len(data)}
+
+    header = {"schemaVersion": 2, "mediaType": f"{_OCI}.manifest.v1+json"}
+    manifest = add("manifest", orjson.dumps(header | {"config": add("config", config), "layers": layers}))
+    entries = [manifest | {"annotations": {"io.containerd.image.name": name}} for name in names]
+    return documents | {"index.json": orjson.dumps({"schemaVersion": 2, "manifests": entries})}
 
 
 def _inherit(inherited: Mapping[str, Any], settings: Settings) -> dict[str, Any]:

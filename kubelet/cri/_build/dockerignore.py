@@ -45,6 +45,8 @@ def read(folder: Path) -> list[Pattern] | None:
     content = file.read_bytes().removeprefix(codecs.BOM_UTF8)
     if b"\0" in content:  # Windows PowerShell writes UTF-16, in which no pattern would match
         raise RuntimeServiceError(f"{file} is not UTF-8 text: save it in that encoding")
+    if b"\r" in content.strip() and b"\n" not in content.strip():  # Docker would read one line that matches nothing
+        raise RuntimeServiceError(f"{file} ends its lines with CR alone: save it with LF or CRLF")
     patterns = []
     for number, line in enumerate(os.fsdecode(content).split("\n"), 1):
         if line.strip() and not line.startswith("#"):

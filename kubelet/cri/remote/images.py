@@ -167,7 +167,7 @@ class RemoteImages:
 
     async def await_current(self, name: str) -> None:
         """Wait until CRI shows the image that a full name stands for, and no longer the one that it replaced."""
-        manifest = orjson.loads(await self._ctr("content", "get", await self.manifest_digest(name)))
+        manifest = await self.document(await self.manifest_digest(name))
         image_id = manifest.get("config", {}).get("digest")  # an index does not tell
 
         async def is_current() -> bool:
@@ -189,6 +189,11 @@ class RemoteImages:
         replaced = {digest for name, digest in before.items() if _is_tag(name) and name in after} - tagged
         if names := [name for name, digest in after.items() if digest in replaced]:
             await self._ctr("images", "rm", "--sync", *names)
+
+    async def document(self, digest: str) -> dict[str, Any]:
+        """Return the manifest or index with this digest."""
+        document: dict[str, Any] = orjson.loads(await self._ctr("content", "get", digest))
+        return document
 
     async def manifest_digest(self, name: str) -> str:
         """Return the digest of the manifest of the image with this full name; empty if there is none."""

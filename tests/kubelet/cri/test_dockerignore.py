@@ -42,8 +42,10 @@ def test_patterns_leave_out_what_docker_does(tmp_path, text, ignored):
     assert selection.packed == sorted(kept, key=lambda path: path.split("/"))
 
 
-@pytest.mark.parametrize("content", [b"!", b"ok\n[a", b"[z-a]", b"a\\", ".env".encode("utf-16")])
+@pytest.mark.parametrize("content", [b"!", b"ok\n[a", b"[z-a]", b"a\\", b".env\r.git\r", ".env".encode("utf-16")])
 def test_a_file_that_cannot_be_followed_is_an_error(tmp_path, content):
     (tmp_path / ".dockerignore").write_bytes(content)
-    with pytest.raises(RuntimeServiceError, match=r"\.dockerignore(:\d: invalid pattern| is not UTF-8)"):
+    with pytest.raises(
+        RuntimeServiceError, match=r"\.dockerignore(:\d: invalid pattern| is not UTF-8| ends its lines)"
+    ):
         dockerignore.read(tmp_path)

@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.componentbase.host import programs
 from minik8s.kubelet.cri.imagecommand import main as images
+from minik8s.kubelet.cri.remote.images import RemoteImages
 from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
 from tests.kubelet.cri.conftest import BUSYBOX, IMAGE, RUNTIMES
@@ -72,7 +73,8 @@ async def test_a_new_container_of_the_host_image_has_the_machines_present_files(
 
 
 @pytest.mark.parametrize("base", [IMAGE, BUSYBOX])
-async def test_an_image_builds_on_one_that_the_engine_has(node, tmp_path, base):
+async def test_an_image_builds_on_one_that_the_engine_has(node, tmp_path, monkeypatch, base):
+    monkeypatch.delattr(RemoteImages, "export")  # containerd's layers stay where they are
     names = [f"tests.example/step{step}:{os.getpid()}" for step in range(2)]
     try:
         for step, (name, parent) in enumerate(zip(names, [base, names[0]], strict=True)):

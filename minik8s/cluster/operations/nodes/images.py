@@ -20,7 +20,7 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.machines.sharedimages import Archive
-from minik8s.cluster.operations.nodes import _builders, _imagecopies, membership
+from minik8s.cluster.operations.nodes import _builders, _exports, _imagecopies, membership
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
@@ -229,7 +229,7 @@ def load(home: Home, source: str, tag: str = "", *, loaded: list[Loaded] | None 
     else:
         builder, image = _builders.having(source)
         if tag or not _adopt(home, source, loaded, f"--id={image.id}"):
-            return _copy(home, builder, source, image, tag_flags, loaded)
+            return _copy(home, builder, source, image, tag, loaded)
     print(f"{source}: the cluster's nodes use this engine and have it already")
     return 0
 
@@ -254,8 +254,9 @@ def building(
         print(f"built {tag} in the engine of the cluster's nodes")
         yield 0
         return
+    has_prefix = not {f"localhost/{tag}", f"localhost/{tag}:latest"}.isdisjoint(image.names)
     try:
-        yield _copy(home, builder, tag, image, [f"--tag={tag}"], loaded)
+        yield _copy(home, builder, tag, image, tag, loaded, renames=has_prefix)
     finally:
         if replaced:
             builder.remove_if_unnamed(replaced)
@@ -282,27 +283,42 @@ def _copy(
     builder: _builders.Docker,
     name: str,
     image: _builders.LocalImage,
-    flags: list[str],
+    tag: str,
     loaded: list[Loaded] | None,
+    *,
+    renames: bool = False,
 ) -> int:
-    """Load an image from a builder, without the layers that the cluster has if both allow that."""
+    """Load an image from a builder, without the layers that the cluster has if both allow that.
+
+    ``renames`` drops the builder's ``localhost/`` from the name in the archive, which an engine keeps beside ``tag``.
+    """
     spec = provider_of(home).spec
+    flags = [f"--tag={tag}"] if tag else []
+    takes_layout = spec.runtime in ("native", "containerd") and _has_one_store(home, spec)
     # Builders cannot name a directory with a colon.
-    if (
-        builder.can_omit_layers
-        and spec.runtime == "native"
-        and _has_one_store(home, spec)
-        and ":" not in str(home.path)
-    ):
+    if builder.can_omit_layers and takes_layout and ":" not in str(home.path):
         with failure.explained(home), tempfile.TemporaryDirectory(dir=home.path, prefix=".image.") as layout:
-            held = set(_ask(home, "held", *image.diff_ids).split())
             layers = set(image.diff_ids)
+            if spec.runtime == "native":
+                held = set(_ask(home, "held", *image.diff_ids).split())
+            else:  # containerd is asked about the image that this one replaces
+                descriptors = orjson.loads(_ask(home, "descriptors", "--", *([tag] if tag else image.names)) or "{}")
+                held = layers.intersection(descriptors)
             print(f"copying {len(layers - held)} of {len(layers)} layers from {builder.program}", file=sys.stderr)
             builder.export(name, Path(layout), held)
-            return run(home, "load", *flags, "--", layout, loaded=loaded)
+            if spec.runtime == "native":
+                return run(home, "load", *flags, "--", layout, loaded=loaded)
+            _exports.adapt_layout(Path(layout), descriptors, renames=renames)
+            with tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as packed:
+                _spool(layout, None, packed)
+                return run(home, "load", *flags, "--", packed.name, loaded=loaded)
     print(f"copying the image from {builder.program}", file=sys.stderr)
     with subprocess.Popen(builder.save_command(name), stdout=subprocess.PIPE) as saving:
         assert saving.stdout is not None
+        if renames:
+            with failure.explained(home), tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
+                _exports.copy_renamed(saving.stdout, copy)
+                return saving.wait() or run(home, "load", *flags, "--", copy.name, loaded=loaded)
         code = run(home, "load", *flags, "--", "/dev/stdin", stdin=saving.stdout.fileno(), loaded=loaded)
         saving.stdout.close()  # or it would block forever on a reader that has exited
         return code or saving.wait()

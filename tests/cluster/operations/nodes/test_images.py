@@ -1,17 +1,21 @@
 """How ``mk8s image load`` finds the image to load."""
 
+import contextlib
 import os
 import subprocess
+import sys
+import tempfile
 from pathlib import Path
 
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.operations.nodes import _builders, images
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from tests.e2e.private_engine import private_engine
+from tests.kubelet.cri.conftest import running
 from tests.kubelet.images.archives import REF, layout, packed
 from tests.kubelet.images.registry_server import build, tar_of
 
@@ -91,6 +95,62 @@ def test_the_engine_that_runs_the_pods_needs_no_copy_and_keeps_no_old_build(tmp_
         assert images.run(home, "build", "--tag=more:1", "--from=shop:1", "--to=/more", str(tmp_path / "app")) == 0
         count = ["docker", "inspect", "--format={{len .RootFS.Layers}}", "more:1"]
         assert subprocess.check_output(count, text=True) == "2\n"
+
+
+@contextlib.contextmanager
+def runtime_spec(runtime):
+    """Yield the spec of a cluster whose runtime is an engine of its own."""
+    if runtime == "docker":
+        with private_engine() as engine:
+            yield Spec("shop", runtime=runtime, endpoint=engine.host)
+    else:
+        folder = Path("/tmp", f"mk8s-containerd-built-{os.getpid()}")
+        with running(folder, [sys.executable, "-m", "minik8s.kubelet.cri.containerd", "--home", str(folder)]):
+            yield Spec("shop", runtime=runtime, endpoint=f"unix://{folder}/cri.sock")
+
+
+@pytest.mark.long
+@pytest.mark.binary("buildah", "podman", "containerd", "ctr")
+@pytest.mark.parametrize("runtime", ["containerd", pytest.param("docker", marks=pytest.mark.docker)])
+def test_podman_and_buildah_give_an_engine_one_name_and_containerd_only_new_layers(
+    tmp_path, monkeypatch, capfd, runtime
+) -> None:
+    home = Home("shop", tmp_path)
+    home.create()
+    app = tmp_path / "app"
+    app.mkdir()
+    (app / "Dockerfile").write_text("FROM scratch\nCOPY base /\nCOPY file /\n")
+    (app / "base").write_bytes(os.urandom(500_000))
+    with tempfile.TemporaryDirectory(dir="/tmp") as storage, runtime_spec(runtime) as spec:
+        settings = f'[storage]\ndriver="vfs"\ngraphroot="{storage}/root"\nrunroot="{storage}/run"\n'
+        (tmp_path / "storage.conf").write_text(settings)
+        (tmp_path / "containers.conf").write_text(f'[engine]\nlock_type="file"\ntmp_dir="{storage}/tmp"\n')
+        monkeypatch.setenv("CONTAINERS_STORAGE_CONF", str(tmp_path / "storage.conf"))
+        monkeypatch.setenv("CONTAINERS_CONF", str(tmp_path / "containers.conf"))
+        spec.save(home)
+        ids = []
+        buildah = _builders.Buildah()
+        podman = _builders.Podman()
+        for builder, edit, new_layers in [(buildah, 1, 2), (podman, 2, 1), (buildah, 3, 1), (buildah, 3, 0)]:
+            monkeypatch.setattr(_builders, "installed", lambda builder=builder: [builder])
+            (app / "file").write_text(str(edit))
+            with images.building(home, str(app), "shop:1", []) as code:
+                assert code == 0
+            if runtime == "containerd":
+                assert f"copying {new_layers} of 2 layers" in capfd.readouterr().err
+            capfd.readouterr()
+            assert images.run(home, "ls") == 0
+            [row] = capfd.readouterr().out.splitlines()[1:]
+            name, image_id, size, _unit = row.split()
+            assert name.removeprefix("docker.io/library/") == "shop:1"
+            assert (image_id not in ids) == bool(new_layers)
+            ids.append(image_id)
+            assert float(size) >= 0.5
+        if runtime == "containerd":  # an export reads every blob, at the size that the manifest gives it
+            ctr = ["ctr", "--address", spec.endpoint.removeprefix("unix://"), "--namespace=k8s.io", "images", "export"]
+            assert images.run(home, "build", "--tag=shop:1", "--from=shop:1", "--to=/more", str(app)) == 0
+            subprocess.run([*ctr, tmp_path / "whole.tar", "docker.io/library/shop:1"], check=True)
+            assert (tmp_path / "whole.tar").stat().st_size > 1_000_000
 
 
 def test_load_without_a_cluster_suggests_mk8s_up(tmp_path: Path) -> None:
