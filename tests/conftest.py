@@ -101,7 +101,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 @pytest.hookimpl(optionalhook=True)  # of pytest-xdist
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    if config.getoption("--all") or config.getoption("--long"):
+    if config.getoption("--all") or config.getoption("--long") or config.getoption("--shard"):
         return workers.count(workers.PER_CORE_WITH_LONG_TESTS)
     return workers.count(per_core=1 if config.getoption("--quick") else workers.PER_CORE)
 

@@ -108,7 +108,7 @@ def main() -> None:
                 sys.exit(f"error: {start} does not print what the README shows: {missing}")
             skips = unexpected_skips(user.run(test))
             without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            with without_proxy.open(re.search(r"answers at (\S+)", output)[1], timeout=60) as page:
+            with without_proxy.open(re.search(r"service \S+ answers at (\S+)", output)[1], timeout=60) as page:
                 print(page.read().decode())
         finally:
             user.run("./mk8s down --purge")

@@ -72,7 +72,7 @@ async def test_a_new_container_of_the_host_image_has_the_machines_present_files(
     assert await node.output(sandbox, "cat /etc/mk8s-new", image=IMAGE) == "installed"
 
 
-@pytest.mark.parametrize("base", [IMAGE, BUSYBOX])
+@pytest.mark.parametrize("base", [IMAGE, BUSYBOX], ids=["host", "busybox"])
 async def test_an_image_builds_on_one_that_the_engine_has(node, tmp_path, monkeypatch, base):
     monkeypatch.delattr(RemoteImages, "export")  # containerd's layers stay where they are
     names = [f"tests.example/step{step}:{os.getpid()}" for step in range(2)]
