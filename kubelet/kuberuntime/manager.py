@@ -85,7 +85,8 @@ class KubeRuntimeManager:
                     pod, "Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created."
                 )
             ended_by = EndedBy.NODE if actions.create_sandbox else EndedBy.KUBELET
-            await self._stopper.stop_all(pod, observed, spec.termination_grace(pod), ended_by=ended_by)
+            grace = spec.termination_grace(pod)
+            await self._stopper.stop_all(pod, observed, grace, ended_by=ended_by, kills=actions.kill)
             await self._stopper.stop_sandboxes(observed)
             if actions.create_sandbox:
                 names = {c["name"] for c in spec.init_containers(pod)}

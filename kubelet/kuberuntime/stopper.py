@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 import orjson
@@ -59,15 +59,23 @@ class ContainerStopper:
         await self._stop(pod, kill.container, grace, kill.message)
 
     async def stop_all(
-        self, pod: v1.Pod | None, observed: ObservedPod, grace: float, *, ended_by: EndedBy = EndedBy.KUBELET
+        self,
+        pod: v1.Pod | None,
+        observed: ObservedPod,
+        grace: float,
+        *,
+        ended_by: EndedBy = EndedBy.KUBELET,
+        kills: Sequence[ContainerToKill] = (),
     ) -> None:
         """Stop every running container within one shared grace period. ``pod`` is None for an orphan.
 
         As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits:
         for the regular containers and for the sidecars declared after it, but not for init or ephemeral containers.
+        ``ended_by`` is recorded for each, except those of ``kills`` whose probe has failed.
         """
+        failed_probes = {kill.container.id: kill.probe for kill in kills}
         for container in observed.running:
-            _endings.record(self._layout, container, ended_by)
+            _endings.record(self._layout, container, _PROBES.get(failed_probes.get(container.id), ended_by))
         sidecars = [c["name"] for c in spec.init_containers(pod) if spec.is_sidecar(c)] if pod else []
         running_sidecars = [
             c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name

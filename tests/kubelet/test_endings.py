@@ -38,6 +38,18 @@ async def test_a_failed_probe_or_hook_is_recorded(node, container, expected):
     assert await ended_by(node) is expected
 
 
+async def test_a_failed_probe_is_recorded_when_it_ends_the_whole_pod(node):
+    async def fail(container_id, command):
+        return b"", b"no", 1
+
+    node.runtime.exec_answer = fail
+    await node.start()
+    await node.create("p", {"livenessProbe": PROBE}, restartPolicy="Never")
+    pod = await node.pod("p", "its end", lambda pod: pod["status"].get("phase") in ("Failed", "Succeeded"))
+    [status] = pod["status"]["containerStatuses"]
+    assert endedby.recorded(pod, "c", status["containerID"]) is EndedBy.LIVENESS_PROBE
+
+
 async def test_the_programs_own_exit_is_published_only_if_a_probe_could_be_blamed(node):
     await node.start()
     await node.create("plain")
