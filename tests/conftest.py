@@ -139,6 +139,11 @@ def _cluster_key(item: pytest.Item) -> str:
     return ",".join(["cluster", *(f"{key}={value}" for key, value in sorted(parameters.items()))])
 
 
+def _moves_clock(item: pytest.Item) -> bool:
+    """Whether a test must come last in its shared cluster: afterwards, new certificates are not valid yet."""
+    return bool(_cluster_key(item)) and "clock" in getattr(item, "fixturenames", ())
+
+
 def _takes_random_faults(item: pytest.Item) -> bool:
     """Whether a test runs in a shared cluster, and does not script its own faults."""
     return bool(_cluster_key(item)) and "faults=True" not in _cluster_key(item)
@@ -158,7 +163,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if hasattr(config, "workerinput"):  # all workers must compute the same order
         paths = {item: item.path.relative_to(REPOSITORY).as_posix() for item in items}
         cluster_keys = {item: _cluster_key(item) for item in items}
-        items.sort(key=lambda item: (not cluster_keys[item], workers.rank(paths[item]), paths[item]))
+        items.sort(key=lambda item: (workers.rank(paths[item]), paths[item]))
+        items.sort(key=lambda item: (not cluster_keys[item], _moves_clock(item)))
         for item in items:
             if item.get_closest_marker("xdist_group") is None:
                 item.add_marker(pytest.mark.xdist_group(cluster_keys[item] or workers.unit(paths[item])))
