@@ -17,7 +17,7 @@ _PACKAGES = (
     "apimachinery", "apiserver", "componentbase", "controllers", "etcd_raft", "kubeclient", "kubelet", "proxy", "scheduler",
 )  # fmt: skip
 #: Modules whose expressions only see what whoever runs the process, or develops it, has written.
-_OWN_TEXTS = ("/flags.py", "/generate.py", "/gotypes.py", "openapi/values.py", "cel/functions.py")
+_OWN_TEXTS = ("/flags.py", "/generate.py", "/gotypes.py", "openapi/values.py", "cel/functions.py", "/dockerignore.py")
 _METHODS = ("findall", "finditer", "fullmatch", "match", "search", "split", "sub", "subn")
 #: Patterns that are made while running, of which each was looked at: a tag's name, the parts of a fixed layout, and formats of a
 #: fixed length.
