@@ -60,7 +60,7 @@ def join(argv: list[str]) -> int:
 def _join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
     from minik8s.cluster.host.networking import overlaps
-    from minik8s.cluster.operations.nodes import joining
+    from minik8s.cluster.operations.lifecycle import joining
 
     home = Home(options.name)
     progress = Progress()

@@ -86,7 +86,8 @@ def leave(home: Home, *, purge: bool = False, grace_period: float | None = None)
         return False
     import asyncio
 
-    from minik8s.cluster.operations.nodes import joining, membership
+    from minik8s.cluster.operations.lifecycle import joining
+    from minik8s.cluster.operations.nodes import membership
 
     try:
         with joinedhost.api_reachable(spec, home) if spec.host_is_node else contextlib.nullcontext():

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 from minik8s.cli.root import run
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.nodes import membership, nodecopy, resizing
+from minik8s.cluster.operations.lifecycle import resizing
+from minik8s.cluster.operations.nodes import membership, nodecopy
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection

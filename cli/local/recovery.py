@@ -14,7 +14,7 @@ from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import lockouts
-from minik8s.cluster.operations.recovery import storespace
+from minik8s.cluster.operations.store import storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
@@ -112,7 +112,7 @@ def _restore(options: BackupRestoreOptions) -> None:
 
 
 def _check(options: NameOptions) -> None:
-    from minik8s.cluster.operations.recovery import repair
+    from minik8s.cluster.operations.store import repair
 
     if problems := _write_problems(Home(selection.cluster(options.name))):
         raise ClusterError("\n".join(problems))
@@ -142,7 +142,7 @@ def _compact(options: NameOptions) -> None:
 
 
 def _repair(options: StoreRepairOptions) -> None:
-    from minik8s.cluster.operations.recovery import repair
+    from minik8s.cluster.operations.store import repair
 
     home = _beside_data(options, "store repair", f"--from={options.from_}")
     repaired = repair.repair(home, Progress(), options.from_)
@@ -150,7 +150,7 @@ def _repair(options: StoreRepairOptions) -> None:
 
 
 def _reset(options: NameOptions) -> None:
-    from minik8s.cluster.operations.recovery import repair
+    from minik8s.cluster.operations.store import repair
 
     home = _beside_data(options, "store reset")
     repair.reset(home, Progress())
@@ -161,7 +161,7 @@ def _reset(options: NameOptions) -> None:
 
 
 def _delete(options: StoreDeleteOptions) -> None:
-    from minik8s.cluster.operations.recovery import repair
+    from minik8s.cluster.operations.store import repair
 
     repair.delete(_beside_data(options, "store delete", "--", *options.keys), options.keys, Progress())
     print(*(f"{key} deleted" for key in options.keys), sep="\n")

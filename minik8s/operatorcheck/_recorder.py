@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster.operations.recovery import snapshots
+from minik8s.cluster.operations.store import snapshots
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.net import httpstream
 from minik8s.operatorcheck import CheckError

@@ -10,7 +10,7 @@ from typing import NamedTuple, TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import UpOptions
-from minik8s.cluster.operations.recovery import snapshots
+from minik8s.cluster.operations.store import snapshots
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.progress import Progress
 from minik8s.kubeclient import Client, Config

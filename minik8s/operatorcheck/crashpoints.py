@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
-from minik8s.cluster.operations.recovery.snapshots import Snapshot
+from minik8s.cluster.operations.store.snapshots import Snapshot
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home, write
 from minik8s.kubeclient import Client

@@ -22,7 +22,7 @@ from minik8s.cluster.operations.health.status import Status, status_of
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.operations.nodes import membership
-from minik8s.cluster.operations.recovery import snapshots
+from minik8s.cluster.operations.store import snapshots
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
@@ -381,7 +381,7 @@ class Cluster:
     def restore(self, snapshot: snapshots.Snapshot) -> int:
         """Restore all API objects to a snapshot and return how many changed. Components catch up shortly afterwards.
 
-        See :mod:`minik8s.cluster.operations.recovery.snapshots` for what is not restored.
+        See :mod:`minik8s.cluster.operations.store.snapshots` for what is not restored.
         """
         return self._background.run(snapshots.restore(self._store, snapshot))
 

@@ -17,8 +17,7 @@ from base64 import b64encode
 import pytest
 
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import datadirs, repair
+from minik8s.cluster.operations.store import datadirs, rejoin, repair
 from minik8s.cluster.planning.parts import Request
 from tests.cluster.machines.lan import Lan
 from tests.e2e.fault_scenarios import SCENARIOS

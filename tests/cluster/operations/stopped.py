@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

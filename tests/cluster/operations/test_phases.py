@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import journal, lifecycle, runner, verify
-from minik8s.cluster.operations._phases.runner import Phase
-from minik8s.cluster.operations.lifecycle import _extras
+from minik8s.cluster.operations._phases import verify
+from minik8s.cluster.operations._workflow import journal, runner
+from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations.lifecycle import _extras, restarting
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _podshutdown
 from minik8s.cluster.state.home import Home
@@ -167,8 +168,8 @@ def test_ctrl_c_while_the_pods_stop_ends_an_operation_but_not_down(home, monkeyp
     monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
     monkeypatch.setattr(_podshutdown._Shutdown, "wait", interrupt)
     with pytest.raises(KeyboardInterrupt):
-        lifecycle.stop(home, QUIET)
-    assert lifecycle.down.down(home.name, QUIET, purge=True, grace_period=5)
+        restarting.stop(home, QUIET)
+    assert restarting.down.down(home.name, QUIET, purge=True, grace_period=5)
     assert not home.path.exists()
 
 
@@ -195,14 +196,14 @@ def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(h
     listener = socket.create_server(("127.0.0.1", 0))
     port = listener.getsockname()[1]
     Spec("demo", ports={"apiserver-0": port}).save(home)
-    monkeypatch.setattr(lifecycle.down, "take_down", lambda *_, **__: listener.close())
+    monkeypatch.setattr(restarting.down, "take_down", lambda *_, **__: listener.close())
     program = f"from minik8s.cluster.host.networking import ports; ports.is_free = bool; print(ports.claim({port}))"
     claims = []
 
     def claim_elsewhere():
         claims.append(subprocess.check_output([sys.executable, "-c", program], text=True).strip())
 
-    phases = [Phase("stop", "", lambda: lifecycle.stop(home, QUIET)), Phase("keys", "", claim_elsewhere)]
+    phases = [Phase("stop", "", lambda: restarting.stop(home, QUIET)), Phase("keys", "", claim_elsewhere)]
     runner.run(phases, journal.Journal(home, "test", ""), QUIET)
     claim_elsewhere()
 

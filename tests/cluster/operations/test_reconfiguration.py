@@ -6,8 +6,9 @@ import pytest
 
 from minik8s.apiserver.encryption import _offline
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import reconfiguration, runner
-from minik8s.cluster.operations._phases.journal import journal_of_up, unfinished
+from minik8s.cluster.operations._phases import reconfiguration
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import journal_of_up, unfinished
 from minik8s.cluster.operations.recovery import snapshotrestore
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home

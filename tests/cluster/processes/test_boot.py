@@ -10,7 +10,7 @@ import pytest
 
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.nodes import joining
+from minik8s.cluster.operations.lifecycle import joining
 from minik8s.cluster.processes import boot
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import down, relocation
-from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home

@@ -1,8 +1,5 @@
-"""An operation is a flat list of named phases, chosen once from the spec. Upstream: kubeadm's ``workflow.Runner``.
+"""The phases from which the operations make their lists.
 
-- :mod:`.runner` checks, runs and undoes the phases. Read it first.
-- :mod:`.journal` records an operation until it has finished, for ``status`` and for its repetition.
-- :mod:`.lifecycle` and :mod:`.verify` have the phases that operations share.
-- :mod:`.start` has those of ``up``, and :mod:`.reconfiguration`, :mod:`.composeflags` and :mod:`.rollout` those of
-  new settings.
+- :mod:`.start` has those of ``up``, and :mod:`.verify` the one that all operations share.
+- :mod:`.reconfiguration`, :mod:`.composeflags` and :mod:`.rollout` have those of new settings.
 """

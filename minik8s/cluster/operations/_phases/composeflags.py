@@ -8,9 +8,9 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import rollout, verify
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._phases.start import Extras, Start
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.planning.compose import component_of, services_of
 from minik8s.cluster.planning.flagfiles import ENCRYPTION
 from minik8s.cluster.planning.overrides import MODULES

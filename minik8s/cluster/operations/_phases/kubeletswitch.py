@@ -9,8 +9,8 @@ from collections.abc import Collection
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.operations._phases import replicas, verify
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.progress import Progress
 from minik8s.kubeclient import ApiError, ConfigError, TransportError
 

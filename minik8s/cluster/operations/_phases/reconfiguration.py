@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any, cast
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase, Step
 from minik8s.cluster.operations._rewrites import userfiles
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase, Step
 from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning.fullplan import components, full_plan
 from minik8s.cluster.planning.overrides import MODULES
@@ -161,7 +161,7 @@ def _stop_readers(edited: set[str], home: Home, progress: Progress) -> None:
 def _require_readable(spec: Spec, home: Home, progress: Progress) -> None:
     from minik8s.cluster.machines import sharedsettings  # these are slow to import
     from minik8s.cluster.operations._rewrites import localize
-    from minik8s.cluster.operations.recovery import storevalues
+    from minik8s.cluster.operations.store import storevalues
 
     try:
         values = storevalues.stored_values(home, spec)

@@ -9,8 +9,8 @@ from pathlib import Path
 from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.operations._phases import verify
-from minik8s.cluster.operations._phases.runner import Phase, nothing
 from minik8s.cluster.operations._phases.start import Start
+from minik8s.cluster.operations._workflow.runner import Phase, nothing
 from minik8s.cluster.operations.health.readiness import MAX_RESTARTS, crash_loop
 from minik8s.cluster.providers.interface import Row
 from minik8s.componentbase import wait

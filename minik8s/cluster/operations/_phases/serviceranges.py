@@ -6,7 +6,7 @@ from ipaddress import ip_network
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, overlaps
-from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.planning import servicecidr
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress

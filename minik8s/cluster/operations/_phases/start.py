@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import serviceranges
-from minik8s.cluster.operations._phases.runner import Phase, Step, nothing
+from minik8s.cluster.operations._workflow.runner import Phase, Step, nothing
 from minik8s.cluster.operations.lifecycle import relocation
 from minik8s.cluster.providers.interface import Provider, Startup
 from minik8s.cluster.state import failure

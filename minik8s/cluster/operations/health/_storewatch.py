@@ -37,7 +37,7 @@ class StoreWatch:
         return process in self.damaged
 
     async def _examine(self, member: str) -> None:
-        from minik8s.cluster.operations.recovery import repair
+        from minik8s.cluster.operations.store import repair
 
         reason = await asyncio.to_thread(repair.damage_of, self._home, member)
         if not reason:
@@ -64,6 +64,6 @@ class StoreWatch:
         return ClusterError(f"{error}\n{problems}") if problems else error
 
     async def _corrupt_objects(self) -> str:
-        from minik8s.cluster.operations.recovery import repair
+        from minik8s.cluster.operations.store import repair
 
         return "\n".join(await repair.corrupt_objects(self._home, self._spec))

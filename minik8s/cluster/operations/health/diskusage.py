@@ -7,7 +7,7 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.cluster.operations.lifecycle.down import with_pod_owners
+from minik8s.cluster.operations._podowners import with_pod_owners
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import diskspace, du, imagecache, layerholds

@@ -153,7 +153,7 @@ def of_store(document: dict[str, Any], flag: str = "") -> list[Lockout]:
 
 
 async def _is_store_full(provider: Provider) -> bool:
-    from minik8s.cluster.operations.recovery import storespace
+    from minik8s.cluster.operations.store import storespace
 
     return provider.is_beside_data and await storespace.is_full(provider.home)
 

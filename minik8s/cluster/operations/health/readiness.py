@@ -104,7 +104,7 @@ async def _await_stages(
         network.sync_routes(spec, nodes)
     _report_nodes(spec, nodes, progress)
     if spec.has_hollow_settings:
-        from minik8s.cluster.operations.lifecycle import hollow
+        from minik8s.cluster.operations.health import hollow
 
         await hollow.await_nodes(spec, home, plan_, client, deadline, progress)
     async with progress.spinning("waiting for the last processes"):

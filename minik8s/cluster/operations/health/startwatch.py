@@ -110,7 +110,7 @@ class StartWatch:
         return found
 
     def _compact(self) -> None:
-        from minik8s.cluster.operations.recovery import storespace
+        from minik8s.cluster.operations.store import storespace
 
         if not self._provider.is_beside_data:
             if failure := self._beside_data("compact"):
@@ -158,7 +158,7 @@ class StartWatch:
         return f"{component} keeps crashing; its log ends with:{log}\n{advice}"
 
     def _damage(self) -> str:
-        from minik8s.cluster.operations.recovery import repair
+        from minik8s.cluster.operations.store import repair
 
         provider = self._provider
         if not provider.is_beside_data:
@@ -186,7 +186,7 @@ def is_repairable(provider: Provider) -> bool:
 
 def store_answers(provider: Provider) -> bool:
     """Return whether a quorum of the store answers: directly or, if it has no member here, through the API."""
-    from minik8s.cluster.operations.recovery import repair
+    from minik8s.cluster.operations.store import repair
 
     if provider.members():
         with contextlib.suppress(ClusterError, OSError):  # its credentials are damaged or missing

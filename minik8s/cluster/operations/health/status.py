@@ -10,7 +10,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, overlaps
 from minik8s.cluster.machines import adoption, storepeers
 from minik8s.cluster.operations import _machines, faults
-from minik8s.cluster.operations._phases import journal
+from minik8s.cluster.operations._workflow import journal
 from minik8s.cluster.operations.health import _crashes, lockouts, stalecode
 from minik8s.cluster.operations.health.readiness import is_ready
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
@@ -191,7 +191,7 @@ def _unready_control_plane(plane: "Machine", report: Status, spec: Spec) -> str:
 
 
 def _damaged_members(home: Home, rows: list[Row]) -> list[str]:
-    from minik8s.cluster.operations.recovery import repair
+    from minik8s.cluster.operations.store import repair
 
     try:
         reasons = {row.name: repair.damage_of(home, row.name) for row in rows if row.health != "ok"}

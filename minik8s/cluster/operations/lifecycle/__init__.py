@@ -1,1 +1,1 @@
-"""Creates, starts, upgrades and stops a cluster. Start at :mod:`.up`."""
+"""Creates, starts, resizes, upgrades and stops a cluster, and joins machines to it. Start at :mod:`.up`."""

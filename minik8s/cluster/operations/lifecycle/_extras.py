@@ -2,10 +2,11 @@
 
 from functools import partial
 
-from minik8s.cluster.operations._phases.journal import RESTORE_BACKUP, Journal
-from minik8s.cluster.operations._phases.runner import Phase, nothing
 from minik8s.cluster.operations._phases.start import Extras, Start
-from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.operations._podowners import with_pod_owners
+from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal
+from minik8s.cluster.operations._workflow.runner import Phase, nothing
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Provider, Startup
 from minik8s.cluster.state.home import Home
@@ -26,7 +27,7 @@ def repairs(start: Start) -> list[Phase]:
         return [Phase("end-faults", "end any pause and partition", end, changes_cluster=False)]
     has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.provider.is_beside_data
     if has_data_here and not datadirs.are_in_place(startup.home, startup.spec):
-        from minik8s.cluster.operations.recovery import repair
+        from minik8s.cluster.operations.store import repair
 
         prepare = partial(repair.prepare, startup.home, startup.spec, startup.progress)
         return [Phase("store", "put the store's missing or restored data in place", prepare, changes_cluster=False)]
@@ -98,7 +99,7 @@ def finish_restore(home: Home, progress: Progress) -> None:
     if home.restoring.exists():  # it has the backup's keys
         from minik8s.cluster.operations.lifecycle import down
 
-        down.with_pod_owners(Home(home.name, home.restoring), partial(down.remove_folder, home.restoring))
+        with_pod_owners(Home(home.name, home.restoring), partial(down.remove_folder, home.restoring))
     if journal.is_unfinished:
         journal.finish()
         progress.note("abandoned an unfinished mk8s backup restore, which had replaced nothing")
@@ -112,11 +113,11 @@ def start_of(provider: Provider, startup: Startup) -> Start:
     """Return the start that suits this machine's role."""
     match startup.stored and startup.stored.role:
         case Joined():
-            from minik8s.cluster.operations._phases.joinedstart import JoinedStart
+            from minik8s.cluster.operations.lifecycle._joinedstart import JoinedStart
 
             return JoinedStart(provider, startup, catches_up=not startup.spec.is_worker)
         case Origin():
-            from minik8s.cluster.operations.nodes import rejoin
+            from minik8s.cluster.operations.store import rejoin
 
             prepare = rejoin.preparation_of(startup.spec)
             returning = partial(rejoin.returning, startup.home, startup.spec, startup.progress, prepare)

@@ -3,19 +3,18 @@
 import contextlib
 import os
 import shlex
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations import faults
-from minik8s.cluster.operations._phases import runner
-from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._podowners import with_pod_owners
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.operations.lifecycle import orphans
-from minik8s.cluster.operations.recovery.datadirs import put_aside
+from minik8s.cluster.operations.store.datadirs import put_aside
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry, teardown
@@ -27,9 +26,6 @@ from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import imagecache, layerholds, roots, statefile, system, trees
 from minik8s.componentbase.linux import syscalls
-from minik8s.componentbase.linux.privileges import has_root
-
-_T = TypeVar("_T")
 
 #: Seconds; the default of a pod's terminationGracePeriodSeconds.
 GRACE_PERIOD = 30.0
@@ -129,19 +125,6 @@ def is_set_aside(home: Home) -> bool:
 
 def purge_command(directory: Path) -> str:
     return f"MK8S_HOME={shlex.quote(str(directory.parent))} mk8s down --name {directory.name} --purge"
-
-
-def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | None = None, member: int = 0) -> _T:
-    """Run ``work``; for a rootless cluster, in the user namespace in which the files of its pods' users are ours.
-
-    ``is_rootless`` is None if the cluster's spec is not at hand. ``member`` is as for ``rootless.inside``.
-    """
-    if is_rootless is not False and system.LINUX and (is_rootless or not has_root()):
-        from minik8s.cluster.host.networking import rootless
-
-        with contextlib.suppress(rootless.RootlessUnavailable):
-            return rootless.inside(home, work, member=member)
-    return work()
 
 
 def _take_down(home: Home, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:

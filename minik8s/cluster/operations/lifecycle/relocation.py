@@ -128,7 +128,7 @@ def update_store(home: Home, spec: Spec, progress: Progress) -> None:
 
 def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
     from minik8s.cluster.operations._rewrites import localize
-    from minik8s.cluster.operations.recovery import datadirs, repair
+    from minik8s.cluster.operations.store import datadirs, repair
 
     if not any(inventory.has_store_data(member.directory) for member in store_members(home).values()):
         return
@@ -163,7 +163,7 @@ def _forget_processes(home: Home) -> None:
 
 def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool, has_machines: bool) -> None:
     from minik8s.cluster.operations._rewrites import userfiles
-    from minik8s.cluster.operations.nodes import rejoin
+    from minik8s.cluster.operations.store import rejoin
 
     userfiles.relocate(spec, home, former, progress, is_copy=is_copy)
     spec.name = home.name

@@ -6,8 +6,8 @@ clusters have. A ``Provider`` runs the cluster's processes.
 
 from dataclasses import dataclass
 
-from minik8s.cluster.operations._phases import runner
-from minik8s.cluster.operations._phases.journal import journal_of_up
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import journal_of_up
 from minik8s.cluster.operations.lifecycle import _extras, _placement
 from minik8s.cluster.operations.lifecycle._placement import needs_compose
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec

@@ -14,9 +14,10 @@ from functools import partial
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import _layermigration
-from minik8s.cluster.operations._phases import reconfiguration, runner, verify
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations._phases import reconfiguration, verify
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.lifecycle import _placement
 from minik8s.cluster.operations.lifecycle.up import UpOptions, start
 from minik8s.cluster.operations.nodes import settingssync

@@ -1,1 +1,1 @@
-"""Adds and removes nodes and machines, and brings them settings, files and images."""
+"""Finds, enters and removes nodes and machines, and brings them settings, files and images."""

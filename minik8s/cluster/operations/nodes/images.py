@@ -195,10 +195,10 @@ def show_cache() -> int:
 
 def prune_cache() -> int:
     """Remove the cached layers that no cluster needs, with inherited output. Return an exit code."""
-    from minik8s.cluster.operations.lifecycle import down
+    from minik8s.cluster.operations._podowners import with_pod_owners
 
     # No cluster has this name, so a plain user gets new namespaces, with the ids that they have now.
-    return down.with_pod_owners(Home(f"prune-{os.urandom(6).hex()}"), lambda: _run_on_cache("prune"))
+    return with_pod_owners(Home(f"prune-{os.urandom(6).hex()}"), lambda: _run_on_cache("prune"))
 
 
 def _run_on_cache(verb: str) -> int:

@@ -1,1 +1,1 @@
-"""Saves and restores a cluster's data, repairs its store, and replaces its keys and certificates."""
+"""Saves and restores a cluster's data, and replaces its keys and certificates."""

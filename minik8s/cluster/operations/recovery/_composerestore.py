@@ -8,10 +8,10 @@ from typing import Any
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.operations._phases import serviceranges
-from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import localize
+from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.lifecycle.down import take_down
-from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress

@@ -24,13 +24,14 @@ from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.machines import sharedsettings, storepeers
-from minik8s.cluster.operations._phases import lifecycle, runner
-from minik8s.cluster.operations._phases.journal import RESTORE_BACKUP, Journal
-from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations._podowners import with_pod_owners
 from minik8s.cluster.operations._rewrites import localize, userfiles
-from minik8s.cluster.operations.lifecycle import down
-from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import _archive, _livestore, datadirs, repair, restored
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal
+from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations.lifecycle import down, restarting
+from minik8s.cluster.operations.recovery import _archive, restored
+from minik8s.cluster.operations.store import datadirs, livestore, rejoin, repair
 from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_for, provider_of, store_members
@@ -63,7 +64,7 @@ def save(home: Home, file: Path, progress: Progress) -> None:
         Inventory(home).require_data()
         datadirs.finish_rebuild(home)
         spec = repair.local_spec(home)
-        down.with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=spec.rootless)
+        with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=spec.rootless)
     if spec.runtime != "native":
         progress.note(f"the images in {spec.runtime} are not in the backup")
 
@@ -172,7 +173,7 @@ def _save_store(home: Home, spec: Spec, target: Path) -> None:
 
 
 async def _download_snapshot(home: Home, member: str, target: Path) -> None:
-    async with _livestore.client(home, member, "no backup was saved") as client:
+    async with livestore.client(home, member, "no backup was saved") as client:
         response = await client.request("POST", "/v3/maintenance/snapshot", body={})
     with target.open("wb") as file:
         for line in response.content.splitlines():
@@ -267,7 +268,7 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
         raise ClusterError(f"cluster {home.name} exists: {other_place}, or add --replace to move that one aside")
 
     def in_staged(work: Callable[[], None]) -> Callable[[], None]:
-        return lambda: down.with_pod_owners(staged, work, is_rootless=False if shape else None)
+        return lambda: with_pod_owners(staged, work, is_rootless=False if shape else None)
 
     unpack = in_staged(partial(_stage, file, staged, home, progress))
     derive = in_staged(partial(_derive, staged, home, progress))
@@ -430,11 +431,11 @@ def _making_way(journal: Journal, progress: Progress) -> list[Phase]:
         with contextlib.suppress(ClusterError):
             Spec.load(home)  # renames a damaged cluster.json, which would keep the cluster from being stopped
             journal.facts["was-running"] = provider_of(home).is_running()
-        lifecycle.stop(home, progress)
+        restarting.stop(home, progress)
 
     def start() -> None:
         if journal.facts.get("was-running"):
-            lifecycle.start(home, progress)
+            restarting.start(home, progress)
 
     def set_aside() -> None:
         asides.append(aside := down.set_aside(home))

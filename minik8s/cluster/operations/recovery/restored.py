@@ -16,8 +16,8 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import replicas, verify
-from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import localize
+from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

@@ -17,13 +17,14 @@ from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.machines import adoption, controlplanes, store, storepeers
-from minik8s.cluster.operations._phases import lifecycle, runner, verify
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations._phases import verify
 from minik8s.cluster.operations._rewrites import keyobjects
-from minik8s.cluster.operations.lifecycle import down
-from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import datadirs, restored, storevalues
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations.lifecycle import down, restarting
+from minik8s.cluster.operations.recovery import restored
+from minik8s.cluster.operations.store import datadirs, rejoin, storevalues
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
@@ -73,9 +74,9 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
         return [*_key_phases(home, spec, progress), distribute]
     else:
         restart = [
-            Phase("stop", _STOP, partial(lifecycle.stop, home, progress)),
+            Phase("stop", _STOP, partial(restarting.stop, home, progress)),
             *_key_phases(home, spec, progress),
-            Phase("start", _START, partial(lifecycle.start, home, progress)),
+            Phase("start", _START, partial(restarting.start, home, progress)),
         ]
     if spec.role.store_address or storepeers.load(home).others:
         restart.insert(0, _parting_phase(home, spec))

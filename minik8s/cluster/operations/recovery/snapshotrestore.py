@@ -6,12 +6,13 @@ from collections.abc import Mapping
 from functools import partial
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import runner
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
 from minik8s.cluster.operations._rewrites import keyobjects, localize
-from minik8s.cluster.operations.recovery import _livestore, _members, datadirs, repair, restored, snapshots
-from minik8s.cluster.operations.recovery.datadirs import Contents
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations.recovery import restored
+from minik8s.cluster.operations.store import datadirs, livestore, rebuilding, repair, snapshots
+from minik8s.cluster.operations.store.datadirs import Contents
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
@@ -35,26 +36,26 @@ def restore_snapshot(
         spec = repair.local_spec(home)
         journal = Journal(home, "restore-keys" if keys else "restore-snapshot", shlex.join(command))
         wanted = _restorable(saved, keys, spec, home, progress)
-        needs_rebuild = keys and not _members.elsewhere(home, spec)
+        needs_rebuild = keys and not rebuilding.elsewhere(home, spec)
         member = "" if needs_rebuild else repair.answering_member(home, spec)
         counts = []
 
         def write() -> None:
             if keys:
-                asyncio.run(_livestore.write(home, member, wanted))
+                asyncio.run(livestore.write(home, member, wanted))
             counts.append(len(wanted) if keys else asyncio.run(_restore_live(home, member, wanted)))
 
         def source() -> Contents | None:
             contents = repair.newest_of_quorum(home, spec) if keys else repair.examine(home, spec).newest()
-            _members.require_all_local(home, spec, contents)
+            rebuilding.require_all_local(home, spec, contents)
             return contents
 
         def rebuild() -> None:
-            with _members.stopped(home):
+            with rebuilding.stopped(home):
                 contents = source()
                 present = contents.values if contents else {}
                 changes = wanted if keys else _differences(wanted, present)
-                _members.rebuild_from(home, spec, contents, changes, progress, rewinds=True)
+                rebuilding.rebuild_from(home, spec, contents, changes, progress, rewinds=True)
             counts.append(len(changes))
 
         live = Phase("write", "write the snapshot's objects to the running store", write)
@@ -114,7 +115,7 @@ def _for_this_cluster(saved: snapshots.Snapshot, spec: Spec, home: Home) -> snap
 
 
 async def _restore_live(home: Home, member: str, saved: snapshots.Snapshot) -> int:
-    async with _livestore.client(home, member, "some objects may not be restored") as client:
+    async with livestore.client(home, member, "some objects may not be restored") as client:
         return await snapshots.restore(client, saved)
 
 

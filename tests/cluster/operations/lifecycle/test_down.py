@@ -10,7 +10,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import upgrade
 from minik8s.cluster.operations.lifecycle.down import down, take_down
-from minik8s.cluster.operations.recovery import repair
+from minik8s.cluster.operations.store import repair
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile

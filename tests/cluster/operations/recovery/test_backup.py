@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import _archive, backup, datadirs
+from minik8s.cluster.operations.recovery import _archive, backup
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

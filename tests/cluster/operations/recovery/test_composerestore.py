@@ -7,9 +7,10 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations._phases import runner
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations.recovery import _composerestore, backup, datadirs, rotation
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations.recovery import _composerestore, backup, rotation
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import toolbox
 from minik8s.cluster.providers.compose._containers import ONE_OFF

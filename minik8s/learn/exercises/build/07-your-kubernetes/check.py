@@ -2,7 +2,7 @@ import asyncio
 import json
 
 from minik8s.apimachinery import meta
-from minik8s.cluster.operations.recovery import snapshots
+from minik8s.cluster.operations.store import snapshots
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.learn.lab import Lab, Unmet
 

@@ -34,7 +34,7 @@ explanation: |
   restore.
 reading:
   - https://kubernetes.io/docs/tasks/administer-cluster/configure-upgrade-etcd/
-  - cluster/operations/recovery/snapshots.py
+  - cluster/operations/store/snapshots.py
 mistakes:
   - run: |
       mk8s snapshot restore monday

@@ -13,7 +13,7 @@ from dataclasses import KW_ONLY, dataclass
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations._phases.journal import Journal
+from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home

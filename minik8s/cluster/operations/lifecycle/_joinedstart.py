@@ -1,9 +1,10 @@
 """The start of a machine that has joined a cluster."""
 
 from minik8s.cluster.deadline import STALL_TIMEOUT
-from minik8s.cluster.operations._phases.journal import Journal
 from minik8s.cluster.operations._phases.start import Start
-from minik8s.cluster.operations.nodes import joining, rejoin
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations.lifecycle import joining
+from minik8s.cluster.operations.store import rejoin
 from minik8s.cluster.providers.interface import Provider, Startup
 
 

@@ -14,9 +14,8 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import store, storepeers
 from minik8s.cluster.operations._rewrites import localize
-from minik8s.cluster.operations.nodes import rejoin
-from minik8s.cluster.operations.recovery import _livestore, _members, datadirs, snapshots
-from minik8s.cluster.operations.recovery.datadirs import Contents, DamagedStore
+from minik8s.cluster.operations.store import datadirs, livestore, rebuilding, rejoin, snapshots
+from minik8s.cluster.operations.store.datadirs import Contents, DamagedStore
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.processes import control, snapshotschedule
 from minik8s.cluster.progress import Progress
@@ -177,7 +176,7 @@ def problems(home: Home, report: Report) -> list[str]:
     if report.damaged and report.sound:
         lines.append(f"to replace it with the data of {' and '.join(report.sound)}: mk8s store repair{flag}")
     elif report.damaged:
-        lines += _members.remote_advice(home)
+        lines += rebuilding.remote_advice(home)
         if report.readable:
             lines.append(f"to go on with its database, which may lack the last writes: mk8s store repair{flag}")
         lines += _restore_advice(home)
@@ -223,7 +222,7 @@ def prepare(home: Home, spec: Spec, progress: Progress) -> None:
     from_etcdctl = [member for member in with_data if datadirs.is_in_etcd_format(home.etcd(member))]
     missing = [member for member in spec.members if member not in with_data]
     if from_etcdctl and from_etcdctl == with_data:
-        _members.rebuild_from(home, spec, datadirs.read(home, home.etcd(from_etcdctl[0])), {}, progress, rewinds=True)
+        rebuilding.rebuild_from(home, spec, datadirs.read(home, home.etcd(from_etcdctl[0])), {}, progress, rewinds=True)
         progress.done(f"converted the data that etcdctl restored into {home.etcd(from_etcdctl[0])}")
     elif from_etcdctl:
         raise ClusterError(
@@ -244,7 +243,7 @@ def _require_directories(home: Home, spec: Spec) -> None:
         return
     lines = [
         f"the store's data is missing: {directories[0]} does not exist",
-        *_members.remote_advice(home),
+        *rebuilding.remote_advice(home),
         *_restore_advice(home),
         f"to start without any objects: mkdir -p {' '.join(map(str, directories))}",
     ]
@@ -271,7 +270,7 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
     spec = local_spec(home)
     if "://" in source and not source.startswith("https://"):
         raise ClusterError(f"--from {source}: want the client URL of a member, such as https://192.0.2.2:2379")
-    urls = [] if source else _members.elsewhere(home, spec)
+    urls = [] if source else rebuilding.elsewhere(home, spec)
     if "://" in source:
         urls = [source]
     if live := asyncio.run(storepeers.with_quorum(home, urls)):
@@ -288,7 +287,7 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
             if report.corrupt:
                 raise ClusterError("\n".join(problems(home, report)))
             return False
-        with _members.stopped(home) as was_running:
+        with rebuilding.stopped(home) as was_running:
             _replace_members(home, spec, examine(home, spec) if was_running else report, source, progress)
     return True
 
@@ -348,14 +347,14 @@ def reset(home: Home, progress: Progress) -> None:
     with _locked(home, progress) as spec:
         if original := origin.original(home.path):
             raise ClusterError(f"{home.path} is a copy of {original}: run this there")
-        urls = [member.client_url for member in store_members(home).values()] + _members.elsewhere(home, spec)
+        urls = [member.client_url for member in store_members(home).values()] + rebuilding.elsewhere(home, spec)
         progress.note("looking for a quorum")
         if live := asyncio.run(storepeers.with_quorum(home, urls)):
             raise ClusterError(
                 f"the store has a quorum at {live.url}, so nothing was reset. To remove a lost machine: mk8s node "
                 f"remove NAME. To bring this one back: mk8s store repair --name {home.name}"
             )
-        with _members.stopped(home):
+        with rebuilding.stopped(home):
             report = examine(home, spec)
             newest = report.newest()
             source = next((name for name, contents in report.readable.items() if contents is newest), "")
@@ -367,7 +366,7 @@ def _replace_members(home: Home, spec: Spec, report: Report, source: str, progre
     if contents is None:
         raise ClusterError("\n".join(problems(home, report)))
     if not source:
-        _members.require_all_local(home, spec, contents)
+        rebuilding.require_all_local(home, spec, contents)
     elif spec.role.joined_through:
         spec.role.part_from_others(keeps_address=True)
         spec.save(home)
@@ -375,7 +374,7 @@ def _replace_members(home: Home, spec: Spec, report: Report, source: str, progre
         progress.note(f"{member}: {reason}")
     is_complete = report.has_quorum and not source
     changes = localize.without_other_planes(contents.values, spec, home) if source else {}
-    _members.rebuild_from(home, spec, contents, changes, progress, rewinds=not is_complete)
+    rebuilding.rebuild_from(home, spec, contents, changes, progress, rewinds=not is_complete)
     storepeers.save(home, storepeers.Record())
     if source and apibalancer.servers_file(home).exists():
         if control.supervisor_alive(home):  # it would list them again from its cache; it restarts with the members
@@ -397,13 +396,14 @@ def delete(home: Home, keys: list[str], progress: Progress) -> None:
             is_encrypted = any(each.values.get(key, b"").startswith(_ENCRYPTED) for each in report.readable.values())
             if key not in report.corrupt and not is_encrypted:
                 raise ClusterError(f"{key} is not a corrupt object; mk8s store check --name {home.name} lists those")
-        if _members.elsewhere(home, spec) and (member := answering_member(home, spec)):  # a rebuild would cut them off
-            asyncio.run(_livestore.write(home, member, dict.fromkeys(keys)))
+        has_remote_members = rebuilding.elsewhere(home, spec)  # a rebuild would cut them off
+        if has_remote_members and (member := answering_member(home, spec)):
+            asyncio.run(livestore.write(home, member, dict.fromkeys(keys)))
             return
-        with _members.stopped(home):
+        with rebuilding.stopped(home):
             contents = newest_of_quorum(home, spec)
-            _members.require_all_local(home, spec, contents)
-            _members.rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
+            rebuilding.require_all_local(home, spec, contents)
+            rebuilding.rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
 
 
 def take_snapshot(home: Home) -> snapshots.Snapshot:
@@ -423,4 +423,4 @@ def take_snapshot(home: Home) -> snapshots.Snapshot:
 def answering_member(home: Home, spec: Spec) -> str:
     """Return a member that is running and part of a quorum; empty if there is none."""
     running = (member for member in store_members(home) if _is_alive(home, member))
-    return next((member for member in running if asyncio.run(_members.answers(home, member))), "")
+    return next((member for member in running if asyncio.run(rebuilding.answers(home, member))), "")

@@ -8,8 +8,8 @@ from pathlib import Path
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations._rewrites import localize
-from minik8s.cluster.operations.recovery import datadirs, snapshots
-from minik8s.cluster.operations.recovery.datadirs import Contents
+from minik8s.cluster.operations.store import datadirs, snapshots
+from minik8s.cluster.operations.store.datadirs import Contents
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state import disk

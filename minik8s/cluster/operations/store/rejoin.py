@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import iproute, store, storepeers
-from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members

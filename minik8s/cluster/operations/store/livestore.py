@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import snapshots
+from minik8s.cluster.operations.store import snapshots
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError

@@ -11,7 +11,8 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import status
-from minik8s.cluster.operations.recovery import backup, datadirs, repair, snapshotrestore, snapshots
+from minik8s.cluster.operations.recovery import backup, snapshotrestore
+from minik8s.cluster.operations.store import datadirs, repair, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

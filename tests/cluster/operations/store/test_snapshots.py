@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import _scheduledsnapshot
-from minik8s.cluster.operations.recovery import repair, snapshots
+from minik8s.cluster.operations.store import repair, snapshots
 from minik8s.cluster.processes import snapshotschedule
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

@@ -9,10 +9,11 @@ from typing import Any, TypeVar
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import lifecycle, replicas, runner, verify
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
-from minik8s.cluster.operations.lifecycle import up
+from minik8s.cluster.operations._phases import replicas, verify
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations.lifecycle import restarting, up
 from minik8s.cluster.operations.nodes import membership
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
@@ -36,7 +37,7 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
 
         new = added()  # by an earlier attempt
         is_clone = not home.exists()
-        resume = provider.start_containers if is_clone else partial(lifecycle.start, home, progress)
+        resume = provider.start_containers if is_clone else partial(restarting.start, home, progress)
 
         def start() -> None:
             new.append(up.add_node(home, progress))

@@ -21,13 +21,14 @@ from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, storepeers, wireguard
 from minik8s.cluster.machines.supervisor import MODULE
 from minik8s.cluster.operations import _layermigration
-from minik8s.cluster.operations._phases import runner, verify
-from minik8s.cluster.operations._phases.journal import Journal
-from minik8s.cluster.operations._phases.runner import Phase
+from minik8s.cluster.operations._phases import verify
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
-from minik8s.cluster.operations.nodes import rejoin, settingssync
-from minik8s.cluster.operations.recovery import datadirs
+from minik8s.cluster.operations.nodes import settingssync
+from minik8s.cluster.operations.store import datadirs, rejoin
 from minik8s.cluster.planning import apibalancer, joined, machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.processes.heartbeats import Heartbeats

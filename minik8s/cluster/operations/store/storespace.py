@@ -11,7 +11,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import _livestore, snapshots
+from minik8s.cluster.operations.store import livestore, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state.home import Home
@@ -65,7 +65,7 @@ async def _compact(home: Home, progress: Progress) -> None:
     members = [member for member in store_members(home) if await _answers(home, member)]
     if not members:
         raise ClusterError(f"the store does not answer; see: mk8s status --name {home.name}")
-    async with _livestore.client(home, members[0], "it is not compacted") as client:
+    async with livestore.client(home, members[0], "it is not compacted") as client:
         progress.update("compacting the store")
         await _drop_history(client)
         for member in members:
@@ -118,7 +118,7 @@ async def _drop_history(client: "Client") -> None:
 
 async def _defragment(home: Home, member: str, progress: Progress) -> None:
     """Return a member's free pages to the disk, if that has room for the copy. The quota counts only pages in use."""
-    async with _livestore.client(home, member, f"{member} is not defragmented") as client:
+    async with livestore.client(home, member, f"{member} is not defragmented") as client:
         used = int((await _status(client))["dbSizeInUse"])
         disk = diskspace.containing(store_members(home)[member].directory)
         if disk and disk.free < 2 * used:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import sharedsettings, storepeers
-from minik8s.cluster.operations.recovery import _livestore, datadirs, repair, snapshots
+from minik8s.cluster.operations.store import datadirs, livestore, repair, snapshots
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import ApiError, TransportError
@@ -56,7 +56,7 @@ def _write_external(home: Home, spec: Spec, changes: Mapping[str, bytes | None])
         url = await sharedsettings.answering_url(spec, home)
         try:
             async with sharedsettings.store_client(spec, home, url) as client:
-                await _livestore.apply(client, changes)
+                await livestore.apply(client, changes)
         except (ApiError, TransportError) as error:
             raise ClusterError(f"cannot write to the etcd at {url}: {error}") from None
         await sharedsettings.take_over(spec, home, ())

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import storespace
+from minik8s.cluster.operations.store import storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from tests.kubelet.images.sharing import own_disk
