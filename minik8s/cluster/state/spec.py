@@ -13,6 +13,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin, variants
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.settings import JoinedSettings as JoinedSettings
 from minik8s.cluster.state.settings import Settings as Settings
@@ -46,17 +47,28 @@ LOAD_BALANCER = "apiserver-lb"
 #: The endpoint on which the first API server listens then.
 _FIRST_BACKEND = "apiserver-0/backend"
 
-_ONE_YEAR = 365 * 86_400
 #: Subnets 10.64.0.0/16 to 10.95.0.0/16: the next one belongs to Services.
 SLOTS = 32
 #: Every process of hollow nodes decodes the changes of all pods, so fewer processes cost less.
 _HOLLOW_NODES_PER_PROCESS = 2500
 
 
-class Modes:
-    """The modes that stored or requested settings select. Prefer the data of :mod:`.variants`."""
+class Configured:
+    """What has stored or requested settings."""
 
     settings: Settings
+
+    @property
+    def config(self) -> ClusterConfig:
+        return ClusterConfig(self.settings)
+
+    @config.setter
+    def config(self, config: ClusterConfig) -> None:
+        self.settings = config.as_stored()
+
+
+class Modes(Configured):
+    """The names of earlier releases, for other people's programs. Ours use ``config`` and :mod:`.variants`."""
 
     @property
     def uses_compose(self) -> bool:
@@ -157,8 +169,8 @@ class Spec(Modes):
 
     - ``endpoint``: the socket of an external containerd, or of a Docker engine other than the default.
     - ``slot``: the number of its subnet.
-    - ``bridged``: whether nodes have their own network namespaces.
-    - ``rootless``: whether those are inside a user namespace (:mod:`cluster.host.networking.rootless`).
+    - ``bridged`` and ``rootless``: how :attr:`network` is stored.
+    - ``settings``: how ``config`` is stored.
     - ``ports``: endpoint (``etcd-0/client``, ``apiserver-0`` ...) -> TCP port.
     """
 
@@ -183,7 +195,7 @@ class Spec(Modes):
             raise ClusterError(f"--runtime {self.runtime}: use one of {', '.join(RUNTIMES)}")
         if not 0 <= self.nodes <= 100:
             raise ClusterError(f"--nodes {self.nodes}: use 1 to 100, or 0 for a control plane alone")
-        has_own_members = not self.has_external_etcd and not self.has_kubeadm_layout
+        has_own_members = not self.config.external_etcd and not self.config.layout
         if self.etcd not in (1, 3, 5, 7) and has_own_members:
             raise ClusterError(f"--etcd {self.etcd}: a store has 1, 3, 5 or 7 members")
         if not 1 <= self.apiservers <= 9:
@@ -191,6 +203,17 @@ class Spec(Modes):
         for name in self.all_node_names if self.hollow_nodes else ():
             if name.startswith("hollow-") and name.removeprefix("hollow-").isdecimal():
                 raise ClusterError(f"node {name}: such names belong to the hollow nodes; choose another")
+
+    @classmethod
+    def create(cls, name: str, network: variants.Network, config: ClusterConfig, **values: Any) -> Self:
+        """Build the spec of a new cluster. ``values`` are further fields."""
+        spec = cls(name, settings=config.as_stored(), **values)
+        spec.network = network
+        return spec
+
+    def with_config(self, config: ClusterConfig, **values: Any) -> Self:
+        """Return a copy with another configuration. ``values`` are further fields to change."""
+        return self.from_dict(self.as_dict() | values | {"settings": config.as_stored()})
 
     @classmethod
     def load(cls, home: Home) -> "Spec":
@@ -223,6 +246,27 @@ class Spec(Modes):
         return variants.role_of(self.settings)
 
     @property
+    def joined(self) -> variants.Joined:
+        """The role, for code that runs only on a machine that joined."""
+        if not isinstance(role := self.role, variants.Joined):
+            raise ClusterError(f"this machine created cluster {self.name}, and did not join it")
+        return role
+
+    @property
+    def network(self) -> variants.Network:
+        return variants.network_of(self.settings, bridged=self.bridged, rootless=self.rootless)
+
+    @network.setter
+    def network(self, network: variants.Network) -> None:
+        self.bridged = isinstance(network, variants.Bridged)
+        self.rootless = isinstance(network, variants.Rootless)
+
+    @property
+    def has_kernel_rules(self) -> bool:
+        """Whether the nodes serve Services with the kernel's rules, and not in userspace."""
+        return self.bridged and self.iptables
+
+    @property
     def layout(self) -> variants.Layout:
         return variants.layout_of(self.settings)
 
@@ -233,14 +277,14 @@ class Spec(Modes):
     @property
     def validity(self) -> float:
         """The lifetime of the cluster's certificates, in seconds."""
-        return float(self.settings.get("validity", _ONE_YEAR))
+        return float(self.config.validity)
 
     @property
     def limitations(self) -> str:
         """A description of the features that this cluster lacks on this host; empty if none."""
         if not system.LINUX:
             return "containers need Linux: the pods of hollow nodes run no program, and Services do not answer"
-        if self.bridged or self.host_is_node:
+        if self.network.has_pod_network:
             losses = {"rootless": self.rootless_limitations, "without iptables": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
@@ -274,18 +318,18 @@ class Spec(Modes):
     @property
     def all_node_names(self) -> list[str]:
         """The names of all nodes, including removed ones. A node's position is its number, which is never reused."""
-        custom_names = self.settings.get("names", [])
+        custom_names = self.config.node_names
         return [*custom_names, *(f"node-{number}" for number in range(len(custom_names) + 1, self.nodes + 1))]
 
     @property
     def node_names(self) -> list[str]:
-        removed = self.settings.get("removed", ())
+        removed = self.config.removed_nodes
         return [name for name in self.all_node_names if name not in removed]
 
     @property
     def hollow_nodes(self) -> int:
         """The number of hollow nodes."""
-        return int(self.settings.get("hollow", {}).get("nodes", 0))
+        return int(self.config.hollow.get("nodes", 0))
 
     @property
     def hollow_processes(self) -> dict[str, range]:
@@ -323,7 +367,7 @@ class Spec(Modes):
     @property
     def prefix(self) -> str:
         """The first two numbers of the cluster's IPv4 addresses."""
-        return self.settings.get("subnet", f"10.{64 + self.slot}").removesuffix(".0.0/16")
+        return self.config.subnet.removesuffix(".0.0/16") or f"10.{64 + self.slot}"
 
     @property
     def subnet(self) -> str:
@@ -332,22 +376,22 @@ class Spec(Modes):
 
     @property
     def cluster_cidr(self) -> str:
-        return self.settings.get("pod-subnet") or (f"{self.prefix}.128.0/17" if self.bridged else KIND_POD_CIDR)
+        return self.config.pod_subnet or (f"{self.prefix}.128.0/17" if self.bridged else KIND_POD_CIDR)
 
     @property
     def networks(self) -> list[str]:
         """The IPv4 networks of the nodes and the pods: the subnet, and the pod range if the user chose one."""
-        return [self.subnet, self.cluster_cidr] if self.has_custom_pod_subnet else [self.subnet]
+        return [self.subnet, self.cluster_cidr] if self.config.pod_subnet else [self.subnet]
 
     @property
     def has_own_cni(self) -> bool:
         """Whether a plugin of the user's provides the pod network."""
-        return bool(self.settings.get("own-cni"))
+        return self.config.own_cni
 
     @property
     def dual(self) -> bool:
         """Whether nodes, pods and Services have IPv6 addresses, too."""
-        return bool(self.settings.get("dual"))
+        return self.config.dual
 
     @property
     def families(self) -> tuple[int, ...]:
@@ -365,11 +409,11 @@ class Spec(Modes):
 
     @property
     def service_cidr(self) -> str:
-        return self.settings.get("service-subnet", SERVICE_CIDR)
+        return self.config.service_subnet or SERVICE_CIDR
 
     @property
     def service_cidr6(self) -> str:
-        return self.settings.get("service-subnet6", SERVICE_CIDR6)
+        return self.config.service_subnet6 or SERVICE_CIDR6
 
     def service_cidr_of(self, version: int) -> str:
         return self.service_cidr if version == 4 else self.service_cidr6
@@ -392,7 +436,7 @@ class Spec(Modes):
     @property
     def machine_address(self) -> str:
         """The address of ``host.minik8s.internal``. Among several machines, the gateway's holder has it."""
-        if self.host_is_node:
+        if isinstance(self.role, variants.Joined):
             return f"{self.prefix}.0.1"
         return ROOTLESS_HOST_ADDRESS if self.rootless else self.host_address
 
@@ -441,7 +485,7 @@ class Spec(Modes):
             ports[_FIRST_BACKEND] = 6442
         ports |= {"scheduler": 10259, "controllers": 10257, "published": 10255}
         ports |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
-        if "controllers" in self.settings.get("upstream", {}):
+        if "controllers" in self.config.upstream:
             ports["provisioner"] = 10261
         ports |= {**self.layout.extra_ports, **self.role.extra_ports}
         if self.rootless:
@@ -459,7 +503,7 @@ class Spec(Modes):
         return ports
 
     def has_addon(self, name: str) -> bool:
-        return name not in self.settings.get("disabled-addons", ())
+        return name not in self.config.disabled_addons
 
     def port(self, endpoint: str) -> int:
         return self.ports[endpoint]

@@ -1,7 +1,8 @@
-"""What a spec describes: this machine's :data:`Role`, the :data:`Store` and the :data:`Layout`.
+"""What a spec describes: this machine's :data:`Role`, the :data:`Store`, the :data:`Layout` and the :data:`Network`.
 
-``spec.role``, ``spec.store`` and ``spec.layout`` read them from the settings at each access. Match on one to choose
-phases, a plan or a provider, and pass the variant or its data on. To change a cluster, change its settings.
+``spec.role``, ``spec.store``, ``spec.layout`` and ``spec.network`` read them from the spec at each access. Match on one
+to choose phases, a plan or a provider, and pass the variant or its data on. To change a cluster, assign to
+``spec.config`` or ``spec.network``.
 
 These are plain classes because every command imports them, and a dataclass is compiled at import.
 """
@@ -12,6 +13,7 @@ from ipaddress import ip_network
 from typing import Any
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state.config import Setting, View
 from minik8s.cluster.state.settings import JoinedSettings, Settings, WireGuardSettings
 
 #: The process through which everything on one of several machines reaches the API, at any control plane.
@@ -26,6 +28,9 @@ class Creator:
 
     #: What this variant adds to ``Spec.preferred_ports``.
     extra_ports: Mapping[str, int] = {}
+    #: Whether other machines may be part of the cluster.
+    admits_machines = False
+    runs_control_plane = True
     #: Only a machine that joined has these.
     wireguard: WireGuardSettings | None = None
     joined_through = ""
@@ -52,41 +57,52 @@ class Origin(Creator):
     """Other machines may join, so the host agent runs."""
 
     extra_ports: Mapping[str, int] = {"keeper": AGENT_PORT, API_BALANCER: API_BALANCER_PORT}
+    admits_machines = True
 
 
-class Joined:
+class Joined(View):
     """This machine ran ``mk8s join``. It is itself a node, and has no bridge."""
 
     extra_ports: Mapping[str, int] = {}
+    admits_machines = True
+    runs_control_plane = True
+
+    #: The API server's URL, and the address of its machine.
+    server = Setting("server", str)
+    seed_address = Setting("first", str)
+    #: This machine's address.
+    address = Setting("address", str)
+    cluster_cidr = Setting("pods", str)
+    dns_address = Setting("dns", str)
+    wireguard = Setting[WireGuardSettings | None]("wireguard", lambda: None)
+    #: On a control plane, the earlier store members, as in ``--initial-cluster``.
+    earlier_members = Setting("members", str)
+    #: The client URL of the store member that added this machine's; empty if there is none.
+    joined_through = Setting("store", str)
+    #: Whether this is a control plane that has no learner in the store.
+    votes = Setting("votes", bool)
 
     def __init__(self, settings: JoinedSettings) -> None:
+        super().__init__(settings)
         self.settings = settings
 
     @property
     def store_address(self) -> str:
-        return self.settings["address"]
+        return self.address
 
     @property
     def peer_host(self) -> str:
         return self.store_address
 
-    @property
-    def wireguard(self) -> WireGuardSettings | None:
-        return self.settings.get("wireguard")
-
-    @property
-    def joined_through(self) -> str:
-        """The client URL of the store member that added this machine's; empty if there is none."""
-        return self.settings.get("store", "")
-
     def part_from_others(self, *, keeps_address: bool) -> None:
-        self.settings.pop("store", None)
-        self.settings["votes"] = True
+        del self.joined_through
+        self.votes = True
 
 
 class Worker(Joined):
     """It runs a kubelet and a proxy, and has no keys but theirs."""
 
+    runs_control_plane = False
     promoter_url = ""
 
 
@@ -96,7 +112,7 @@ class JoinedControlPlane(Joined):
     @property
     def promoter_url(self) -> str:
         """The client URL of the member that can promote or remove this machine's learner; empty without a learner."""
-        return "" if "votes" in self.settings else self.settings["store"]
+        return "" if self.votes else self.joined_through
 
 
 Role = Standalone | Origin | Worker | JoinedControlPlane
@@ -194,6 +210,45 @@ class Compose(_Layout):
 Layout = Processes | Kubeadm | Compose
 
 
+class Bridged:
+    """Each node has a network namespace, behind the cluster's bridge."""
+
+    #: Where a server of the control plane listens, so that the nodes reach it.
+    bind_address = "0.0.0.0"
+    #: Whether pods have addresses in the cluster's own ranges, and with them cluster DNS.
+    has_pod_network = True
+
+
+class HostBridge(Bridged):
+    """Root made the bridge in the machine's network, so the machine reaches nodes, pods and Services."""
+
+
+class Rootless(Bridged):
+    """The bridge is inside a user namespace (:mod:`cluster.host.networking.rootless`). Relays lead in and out."""
+
+
+class _Unbridged:
+    bind_address = _LOOPBACK
+    has_pod_network = False
+
+
+class SharedNetwork(_Unbridged):
+    """No namespace could be made, so all nodes share the machine's network."""
+
+
+class MachineNetwork(_Unbridged):
+    """The machine joined. Its one node uses the machine's network, and its pods have their own."""
+
+    has_pod_network = True
+
+
+class ComposeNetwork(_Unbridged):
+    """The components are containers on a network of Docker's."""
+
+
+Network = HostBridge | Rootless | SharedNetwork | MachineNetwork | ComposeNetwork
+
+
 def role_of(settings: Settings) -> Role:
     if "joined" in settings:
         joined = settings["joined"]
@@ -217,3 +272,11 @@ def layout_of(settings: Settings) -> Layout:
     if "compose" in settings:
         return Compose(settings)
     return Kubeadm(settings) if "layout" in settings else Processes(settings)
+
+
+def network_of(settings: Settings, *, bridged: bool, rootless: bool) -> Network:
+    if bridged:
+        return Rootless() if rootless else HostBridge()
+    if "joined" in settings:
+        return MachineNetwork()
+    return ComposeNetwork() if "compose" in settings else SharedNetwork()

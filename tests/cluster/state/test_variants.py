@@ -1,4 +1,4 @@
-"""The role, the store and the layout that a stored ``cluster.json`` describes."""
+"""The role, the store, the layout and the network that a stored ``cluster.json`` describes."""
 
 import pytest
 
@@ -43,3 +43,27 @@ def test_the_layout_follows_the_settings_and_is_not_stored(settings, layout):
     spec.settings.update(settings)
     assert type(spec.layout) is layout
     assert not {"role", "store", "layout"} & spec.as_dict().keys()
+
+
+@pytest.mark.parametrize(
+    ("fields", "network"),
+    [
+        ({}, variants.HostBridge),
+        ({"rootless": True}, variants.Rootless),
+        ({"bridged": False}, variants.SharedNetwork),
+        ({"bridged": False, "settings": {"joined": WORKER}}, variants.MachineNetwork),
+        ({"bridged": False, "settings": {"compose": {}}}, variants.ComposeNetwork),
+    ],
+)
+def test_the_network_is_stored_in_the_fields_of_earlier_releases(fields, network):
+    spec = Spec.from_dict({"name": "a", **fields})
+    assert type(spec.network) is network
+    assert Spec.create("a", network(), spec.config).as_dict() == spec.as_dict()
+
+
+def test_a_joined_role_writes_to_the_spec():
+    spec = stored({"joined": CONTROL_PLANE | {"store": "https://192.0.2.1:2379"}})
+    assert spec.role.promoter_url == "https://192.0.2.1:2379"
+    spec.role.part_from_others(keeps_address=True)
+    spec.joined.address = "192.0.2.3"
+    assert spec.settings == {"joined": CONTROL_PLANE | {"address": "192.0.2.3", "votes": True}}
