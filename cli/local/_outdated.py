@@ -11,6 +11,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.componentbase import wait
 from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.formats import imagereference
 from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
 
 #: The digests of the current image, by full name.
@@ -36,16 +37,12 @@ class Workload(NamedTuple):
         return f"{self.kind.lower()}/{self.name} in namespace {self.namespace}"
 
 
-def full_name(image: str) -> str:
-    """Return an image's name with its registry and tag. One with a digest equals no such name."""
-    first, slash, rest = image.partition("/")
-    has_registry = slash and ("." in first or ":" in first or first == "localhost" or first != first.lower())
-    registry = first if has_registry else "docker.io"
-    path = rest if has_registry else image
-    if registry in ("docker.io", "index.docker.io", "registry-1.docker.io"):
-        registry = "docker.io"
-        path = path if "/" in path else f"library/{path}"
-    return f"{registry}/{path}" if ":" in path else f"{registry}/{path}:latest"
+def _full_name(image: str) -> str:
+    """Return an image's name with its registry and tag; empty if it is invalid, which the API server allows."""
+    try:
+        return str(imagereference.parse(image))
+    except imagereference.InvalidReference:
+        return ""
 
 
 def old_images(pod: Object, current: Digests) -> list[str]:
@@ -57,7 +54,7 @@ def old_images(pod: Object, current: Digests) -> list[str]:
     return [
         container["image"]
         for container in containers
-        if (digests := current.get(full_name(container["image"])))
+        if (digests := current.get(_full_name(container["image"])))
         and (image_id := image_ids.get(container["name"]))
         and not image_id.endswith(tuple(digest.removeprefix("sha256:") for digest in digests))
     ]

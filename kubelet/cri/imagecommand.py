@@ -18,6 +18,7 @@ from typing import Any, Protocol
 
 import orjson
 
+from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.componentbase.host import diskspace, statefile
 from minik8s.kubelet.cri import is_docker, privileges
 from minik8s.kubelet.cri._build import baselayers, dockerignore
@@ -29,7 +30,6 @@ from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
 from minik8s.kubelet.images import folder, hostimage, progress, replaced
 from minik8s.kubelet.images.host import PROGRAMS
-from minik8s.kubelet.images.reference import InvalidReference, parse
 
 _LATEST = (
     "{name} is tagged latest: pods pull it from its registry each time, unless they say imagePullPolicy: IfNotPresent "

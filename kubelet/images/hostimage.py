@@ -20,9 +20,9 @@ from typing import IO, Any
 
 import orjson
 
+from minik8s.componentbase.formats.imagereference import parse
 from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
-from minik8s.kubelet.images.reference import parse
 
 PREFIX = "mk8s.local/"
 NAME = f"{PREFIX}host:latest"

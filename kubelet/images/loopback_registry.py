@@ -8,9 +8,9 @@ import asyncio
 import os
 from concurrent.futures import ThreadPoolExecutor
 
+from minik8s.componentbase.formats.imagereference import InvalidReference, Reference, parse
 from minik8s.componentbase.linux import netns
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
-from minik8s.kubelet.images.reference import InvalidReference, Reference, parse
 from minik8s.kubelet.network.namespaces import entered
 
 

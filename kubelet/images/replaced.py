@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Protocol
 
+from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
-from minik8s.kubelet.images.reference import InvalidReference, parse
 
 log = logging.getLogger(__name__)
 

@@ -16,13 +16,14 @@ import orjson
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.pullcauses import CAUSE_ANNOTATION, PRESENT_ANNOTATION, PullCause
+from minik8s.componentbase.formats import imagereference
+from minik8s.componentbase.formats.imagereference import Reference
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import failures
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
-from minik8s.kubelet.images import keyring, progress, reference
-from minik8s.kubelet.images.reference import Reference
+from minik8s.kubelet.images import keyring, progress
 from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
 
 log = logging.getLogger(__name__)
@@ -42,8 +43,8 @@ _PROGRESS_SECONDS = 0.9  # just under the interval of the pod worker's status re
 
 def check_name(image: str) -> Reference:
     try:
-        return reference.parse(image)
-    except reference.InvalidReference as error:
+        return imagereference.parse(image)
+    except imagereference.InvalidReference as error:
         message = f'Failed to apply default image tag "{image}": {error}'
         raise ContainerFailure(failures.INVALID_IMAGE_NAME, message) from None
 

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
+from minik8s.componentbase.formats.imagereference import parse
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.native.imagestore import registry
 from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
-from minik8s.kubelet.images.reference import parse
 from minik8s.kubelet.kuberuntime.imagemanager import ImageManager
 from tests.diagnosis.memory import ask, blocked, warned
 from tests.kubelet.fake_runtime import FakeImages

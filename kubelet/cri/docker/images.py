@@ -5,10 +5,10 @@ import io
 import os
 from typing import Any
 
+from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import host, hostimage, replaced
-from minik8s.kubelet.images.reference import InvalidReference, parse
 
 
 class DockerImages:

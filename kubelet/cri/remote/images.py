@@ -13,6 +13,7 @@ from typing import IO, Any
 import orjson
 
 from minik8s.componentbase import wait
+from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.componentbase.host import programs
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.remote import _verbose, messages
@@ -20,7 +21,6 @@ from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import folder, host, hostimage
-from minik8s.kubelet.images.reference import InvalidReference, parse
 
 log = logging.getLogger(__name__)
 

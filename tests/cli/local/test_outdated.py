@@ -1,16 +1,8 @@
 import pytest
 
 from minik8s.cli.local import _outdated
-from minik8s.kubelet.images.reference import parse
 
 CURRENT = {"docker.io/library/shop:1": ["sha256:aaaa", "sha256:bbbb"]}
-
-
-@pytest.mark.parametrize(
-    "name", ["shop", "shop:1", "team/shop", "docker.io/shop:1", "index.docker.io/a/b", "localhost/a", "host:5000/a"]
-)
-def test_names_are_completed_as_by_the_kubelet(name):
-    assert _outdated.full_name(name) == str(parse(name))
 
 
 @pytest.mark.parametrize(
@@ -19,6 +11,8 @@ def test_names_are_completed_as_by_the_kubelet(name):
         ("shop:1", "sha256:cccc", True),
         ("shop:1", "docker://sha256:aaaa", False),
         ("shop:1", "docker.io/library/shop@sha256:bbbb", False),
+        ("index.docker.io/shop:1", "sha256:cccc", True),
+        ("Shop:1", "sha256:cccc", False),
         ("shop:1", "", False),
         ("shop:2", "sha256:cccc", False),
         ("shop:1@sha256:cccc", "sha256:cccc", False),

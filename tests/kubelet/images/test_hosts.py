@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.componentbase.formats.imagereference import parse
 from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.criapi import RuntimeServiceError
-from minik8s.kubelet.images.reference import parse
 
 HOSTS = """
 server = "https://registry.example"

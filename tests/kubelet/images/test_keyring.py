@@ -1,7 +1,7 @@
 import pytest
 
+from minik8s.componentbase.formats.imagereference import parse
 from minik8s.kubelet.images.keyring import lookup
-from minik8s.kubelet.images.reference import parse
 
 
 def login(user):

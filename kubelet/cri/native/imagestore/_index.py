@@ -10,6 +10,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase.formats.imagereference import InvalidReference, Reference, parse
 from minik8s.componentbase.host import statefile
 from minik8s.kubelet.cri.native.imagestore._layers import layer_name
 from minik8s.kubelet.cri.native.imagestore._locks import open_lock
@@ -17,7 +18,6 @@ from minik8s.kubelet.cri.native.imagestore.manifest import (
     InvalidImage,
     hexadecimal,
 )
-from minik8s.kubelet.images.reference import InvalidReference, Reference, parse
 
 logger = logging.getLogger(__name__)
 

@@ -22,6 +22,7 @@ from typing import Any, NamedTuple, Protocol
 
 import orjson
 
+from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.kubelet.cri.native.imagestore._platforms import find_manifest, platform_of
 from minik8s.kubelet.cri.native.imagestore.manifest import (
     MAX_DOCUMENT,
@@ -34,7 +35,6 @@ from minik8s.kubelet.cri.native.imagestore.manifest import (
 )
 from minik8s.kubelet.cri.native.imagestore.registry import INDEXES, MANIFESTS, DigestMismatch, Registry, choose
 from minik8s.kubelet.cri.native.imagestore.unpack import Budget, Member, open_stream
-from minik8s.kubelet.images.reference import InvalidReference, parse
 
 _MAX_ENTRIES = 100_000
 _MAX_LINKS = 10

@@ -8,8 +8,8 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase.formats.imagereference import DIGEST
 from minik8s.kubelet.criapi import RuntimeServiceError
-from minik8s.kubelet.images.reference import DIGEST
 
 #: The size limit of a manifest or configuration: what the distribution specification asks registries to accept.
 MAX_DOCUMENT = 4 << 20

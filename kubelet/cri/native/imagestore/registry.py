@@ -18,12 +18,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.apimachinery.pullcauses import PullCause
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.formats.imagereference import DIGEST, Reference
 from minik8s.kubelet.cri.native.imagestore import _platforms
 from minik8s.kubelet.cri.native.imagestore.manifest import MAX_DOCUMENT, Blob, InvalidImage, document
 from minik8s.kubelet.cri.native.imagestore.responses import challenges, explanation, retry_after
 from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
-from minik8s.kubelet.images.reference import DIGEST, Reference
 
 if TYPE_CHECKING:
     import httpx

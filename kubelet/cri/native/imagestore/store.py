@@ -30,6 +30,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
+from minik8s.componentbase.formats.imagereference import InvalidReference, Reference, parse
 from minik8s.componentbase.host import layerholds, statefile
 from minik8s.kubelet.cri.native.imagestore import _mounts, _platforms
 from minik8s.kubelet.cri.native.imagestore._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
@@ -42,7 +43,6 @@ from minik8s.kubelet.cri.native.imagestore.manifest import (
 )
 from minik8s.kubelet.cri.native.imagestore.registry import Registry
 from minik8s.kubelet.criapi import Image, ImageNotFound, RuntimeServiceError
-from minik8s.kubelet.images.reference import InvalidReference, Reference, parse
 
 if TYPE_CHECKING:
     from minik8s.kubelet.cri.native.imagestore.archive import Archive

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s.kubelet.images.reference import InvalidReference, parse
+from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 
 DIGEST = "sha256:" + "a" * 64
 
