@@ -419,7 +419,7 @@ async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> by
     Return the NUL-terminated paths of the parent directories that have no entry in the archive.
     """
     await _in_thread(lambda: _make_empty(directory))
-    command = [sys.executable, "-I", "-S", "-X", "utf8", _UNPACK, str(blob), str(directory), diff_id, str(reserve)]
+    command = [sys.executable, "-BIS", "-X", "utf8", _UNPACK, str(blob), str(directory), diff_id, str(reserve)]
     command += filter(os.path.isabs, sys.path)
     if os.geteuid() != 0:
         command = ["unshare", "--user", "--map-root-user", *command]

@@ -23,7 +23,10 @@ from typing import Any, NamedTuple, Protocol
 import orjson
 
 from minik8s.componentbase.formats.imagereference import InvalidReference, parse
+from minik8s.kubelet.cri.native.imagestore._budget import Budget
 from minik8s.kubelet.cri.native.imagestore._platforms import find_manifest, platform_of
+from minik8s.kubelet.cri.native.imagestore._streams import open_stream
+from minik8s.kubelet.cri.native.imagestore._tarentries import Member
 from minik8s.kubelet.cri.native.imagestore.manifest import (
     MAX_DOCUMENT,
     Blob,
@@ -34,7 +37,6 @@ from minik8s.kubelet.cri.native.imagestore.manifest import (
     manifest,
 )
 from minik8s.kubelet.cri.native.imagestore.registry import INDEXES, MANIFESTS, DigestMismatch, Registry, choose
-from minik8s.kubelet.cri.native.imagestore.unpack import Budget, Member, open_stream
 
 _MAX_ENTRIES = 100_000
 _MAX_LINKS = 10
