@@ -64,6 +64,13 @@ class Terminal:
         assert text in self.output, self.output[-5000:]
 
     def ctrl_c(self) -> None:
+        """Interrupt only ``docker``, which then cancels Compose.
+
+        If Compose gets the signal too, a race in it decides whether that counts as a second Ctrl-C.
+        """
+        self.process.send_signal(signal.SIGINT)
+
+    def second_ctrl_c(self) -> None:
         os.killpg(self.process.pid, signal.SIGINT)
 
     def __enter__(self) -> "Terminal":

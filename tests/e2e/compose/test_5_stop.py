@@ -29,7 +29,7 @@ def test_second_ctrl_c_leaves_nothing_running_and_loses_no_data(composed: Compos
         eventually(lambda: run(*stopped).split() == [container_of("pki")], "all run again", 240, interval=1)
         terminal.ctrl_c()
         eventually(lambda: re.search(r"node-1-1 +Stopping", terminal.output), "a node stops its pods", 240)
-        terminal.ctrl_c()
+        terminal.second_ctrl_c()
         terminal.process.wait(240)
     eventually(lambda: not running_containers(), "nothing runs", 240, interval=1)
     assert not composed.kubeconfig.exists()
