@@ -192,7 +192,7 @@ def _clusters() -> dict[str, Home]:
     homes = {}
     for home in clusters():
         try:
-            created = Spec.load(home).settings.get("kind")
+            created = Spec.load(home).config.kind
         except ClusterError as error:
             print(f"WARNING: {error}")
             continue

@@ -12,6 +12,7 @@ from typing import Any
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home, root
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose
 from minik8s.componentbase.auth import kubeconfigfile
 from minik8s.componentbase.formats import yamlwriter
 from minik8s.componentbase.host import userfile
@@ -24,7 +25,7 @@ def render(name: str, home: Home, *, internal: bool = False) -> dict[str, Any]:
     cluster = own["clusters"][0]["cluster"] | {"extensions": [_extension()]}
     if internal:
         spec = Spec.load(home)
-        if spec.uses_compose:
+        if isinstance(spec.layout, Compose):
             raise ClusterError("--internal does not go with Compose: pods use https://kubernetes.default.svc")
         of_a_node = kubeconfigfile.read(str(home.kubeconfigs / f"proxy-{spec.node_names[0]}"))
         cluster["server"] = of_a_node["clusters"][0]["cluster"]["server"]

@@ -18,6 +18,7 @@ from minik8s.cluster.operations.health.diskusage import Kind, Use
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose, Rootless
 from minik8s.componentbase.host import diskspace
 from minik8s.diagnosis import Diagnosis, Finding, Survey
 from minik8s.kubeclient import ApiError, Client, TransportError
@@ -40,7 +41,8 @@ async def with_usage(result: _ResultT, findings: list[Finding], session: Session
     home = home_of(session.config)
     if home is None:
         return result
-    if not home.exists() or (spec := Spec.load(home)).uses_compose:  # a clone's cluster has no folder
+    spec = Spec.load(home) if home.exists() else None  # a clone's cluster has no folder
+    if spec is None or isinstance(spec.layout, Compose):
         pressures = [each for each in findings if each.reason == "DiskPressure"]  # a full disk's report says it already
         return _with(result, {id(each): replace(each, advice=f"{each.advice} {_IN_DOCKER}") for each in pressures})
     disk = diskspace.containing(home.path)
@@ -131,7 +133,7 @@ def _describe(use: Use, claims: dict[str, str], home: Home, spec: Spec) -> tuple
 
 def _as_owner(command: str, node: str, home: Home, spec: Spec) -> str:
     """Make a command run where the files of a plain user's pods can be deleted."""
-    if not spec.rootless:
+    if not isinstance(spec.network, Rootless):
         return command
     if pidfile.running(home, f"kubelet-{node}") or pidfile.running(home, f"proxy-{node}"):
         return f"{local_command('node shell', home)} {node} -- {command}"

@@ -18,6 +18,7 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.processes.health import HealthClient, memory
 from minik8s.cluster.providers.registry import provider_of_remains
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 
@@ -47,7 +48,7 @@ class LocalProcesses:
         plan = full_plan(spec, home)
         planned = {process.name: process for process in plan.processes + plan.on_demand}
         # The ports of a rootless cluster are in a network namespace that this process is not in.
-        health = None if spec.rootless else HealthClient(home)
+        health = None if isinstance(spec.network, Rootless) else HealthClient(home)
         rows = [row for row in answer["processes"] if row["name"] in planned]
         paused = faults.paused(home)
         return await asyncio.gather(*(_describe(row, planned[row["name"]], health, paused) for row in rows))

@@ -68,7 +68,10 @@ def _cluster_options(flags: Sequence[str], *, node: bool) -> UpOptions:
     if not store.get("etcd_servers"):
         raise ClusterError("--etcd-servers=URL is required; this program is meant to be started by envtest")
     backend = [*(() if node else _WITHOUT_NODE), *_without(flags, (*_FRONTEND_ONLY, "--etcd-"))]
-    return UpOptions(nodes=int(node), etcd=0, settings={"store-elsewhere": store, "flags": {"apiserver": backend}})
+    options = UpOptions(nodes=int(node), etcd=0)
+    options.config.external_etcd = store
+    options.config.flags = {"apiserver": backend}
+    return options
 
 
 def _without(flags: Iterable[str], prefixes: tuple[str, ...]) -> list[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import os
 import shlex
 import sys
@@ -21,6 +20,7 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless, SharedNetwork, best_network
 from minik8s.componentbase.host import programs, system
 from minik8s.componentbase.linux import xtables
 from minik8s.componentbase.linux.privileges import has_root
@@ -91,8 +91,10 @@ def main(argv: list[str]) -> int:
 def _fix(host: hostchecks.Host) -> int:
     """Offer the commands that set this machine up, and check again. Return 1 if they were needed and did not run."""
     findings = hostchecks.findings(host)
-    if host.native and not host.spec.bridged and os.geteuid():  # include what is missing once namespaces are allowed
-        spec = dataclasses.replace(host.spec, bridged=True, rootless=True, iptables=xtables.installed())
+    lacks_namespaces = host.native and isinstance(host.spec.network, SharedNetwork)
+    if lacks_namespaces and os.geteuid():  # include what is missing once they are allowed
+        spec = host.spec.with_network(Rootless())
+        spec.iptables = xtables.installed()
         findings += hostchecks.findings(host._replace(spec=spec))
     if sudo.invoking_user() is not None:
         _setup.say("This checks what root needs. For clusters of your own, run it without sudo.")
@@ -170,21 +172,15 @@ def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
     if not system.LINUX:
         if runtime or endpoint:
             raise ClusterError(system.NO_CONTAINERS)
-        return hostchecks.Host(Spec("doctor", nodes=0, bridged=False))
+        return hostchecks.Host(Spec("doctor", nodes=0).with_network(SharedNetwork()))
     effective_runtime = runtime or ("containerd" if endpoint else "native")
     network_error = network.netns_error()
     if effective_runtime != "docker" and not has_root():
         os.environ["PATH"] = rootless.search_path()
         rootless_error = rootless.probe()
         network_error = f"{network_error}, and {rootless_error}" if rootless_error else ""
-    spec = Spec(
-        "doctor",
-        runtime=effective_runtime,
-        endpoint=endpoint,
-        bridged=not network_error,
-        iptables=network.has_iptables(),
-    )
-    spec.rootless = spec.bridged and not has_root()
+    spec = Spec("doctor", runtime=effective_runtime, endpoint=endpoint, iptables=network.has_iptables())
+    spec.network = best_network(has_namespaces=not network_error, has_root=has_root())
     return hostchecks.Host(spec, network_error, accept_less=runtime is not None, is_thorough=True)
 
 

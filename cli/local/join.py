@@ -26,7 +26,6 @@ from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
-    from minik8s.cluster.state.spec import Settings
 
 _TOKEN_TTL = 24 * 3600.0
 _CONTROL_PLANE_TOKEN_TTL = 2 * 3600.0
@@ -128,20 +127,22 @@ def _create(options: TokenCreateOptions) -> None:
     ttl = default_ttl if options.ttl is None else options.ttl
     secret = tokens.secret(token, ttl, options.description, time.time())
 
-    if options.wireguard or spec.settings.get("wireguard"):
+    if options.wireguard or spec.config.wireguard:
         flags = {"for_control_plane": options.control_plane, "will_switch": options.wireguard}
         if warning := asyncio.run(tokens.check_wireguard(home, spec, **flags)):
             print(f"warning: {warning}", file=sys.stderr)
 
-    settings: Settings = {} if spec.admits_machines else {"machines": True}
-    if options.control_plane and not spec.admits_control_planes:
-        settings["store"] = tokens.address(spec)
+    wanted = UpOptions(home.name)
+    if not spec.role.admits_machines:
+        wanted.config.machines = True
+    if options.control_plane and not spec.role.store_address:
+        wanted.config.store_address = tokens.address(spec)
     if options.wireguard:
         wireguard.require()
         wireguard.public_key(home)  # create the key before the host agent needs it
-        settings["wireguard"] = True
-    if any(spec.settings.get(name) != value for name, value in settings.items()):
-        spec = up(UpOptions(home.name, settings=settings), Progress(quiet=True)).spec
+        wanted.config.wireguard = True
+    if spec.config | wanted.config != spec.config:
+        spec = up(wanted, Progress(quiet=True)).spec
 
     key = uploadcerts.new_key() if options.control_plane else ""
     if key and machine.members(spec):  # a store's only member has had no reason to know its address

@@ -22,6 +22,7 @@ from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import failure, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import UpFlags
@@ -34,7 +35,7 @@ _DRAIN_TIMEOUT = 60
 
 
 def has_joined(home: Home) -> bool:
-    return home.exists() and Spec.load(home).host_is_node
+    return home.exists() and isinstance(Spec.load(home).role, Joined)
 
 
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool, dry_run: bool = False) -> int:
@@ -81,8 +82,9 @@ def leave(home: Home, *, purge: bool = False, grace_period: float | None = None)
     if not home.exists() or origin.original(home.path) or is_set_aside(home):
         return False
     spec = Spec.load(home)
-    may_have_peers = spec.has_store_address or (spec.is_origin and spec.has_external_etcd)
-    if not spec.host_is_node and not (purge and may_have_peers):
+    may_have_peers = spec.role.store_address or (spec.role.admits_machines and spec.store.external_urls)
+    is_joined = isinstance(spec.role, Joined)
+    if not is_joined and not (purge and may_have_peers):
         return False
     import asyncio
 
@@ -90,7 +92,7 @@ def leave(home: Home, *, purge: bool = False, grace_period: float | None = None)
     from minik8s.cluster.operations.nodes import membership
 
     try:
-        with joinedhost.api_reachable(spec, home) if spec.host_is_node else contextlib.nullcontext():
+        with joinedhost.api_reachable(spec, home) if is_joined else contextlib.nullcontext():
             if not machine.is_control_plane(spec):
                 asyncio.run(joining.check_reachable(home))
                 _drain(home, spec, grace_period)

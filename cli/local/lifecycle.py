@@ -24,6 +24,7 @@ from minik8s.cluster.planning.federation import MARKER
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import disk, inventory, selection
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import ClusterFlags, DownOptions, StatusOptions, UpFlags
     from minik8s.cluster.operations.health.status import Status
     from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
-    from minik8s.cluster.state.spec import Settings
 
 
 # -- up -------------------------------------------------------------------------------------------------------------
@@ -98,21 +98,21 @@ def up_options(options: ClusterFlags) -> UpOptions:
     from minik8s.cluster.operations.lifecycle.up import UpOptions
 
     etcd = options.etcd
-    settings: Settings = {}
+    config = ClusterConfig()
     if isinstance(etcd, str):
         files = {"ca": options.etcd_cafile, "cert": options.etcd_certfile, "key": options.etcd_keyfile}
         paths = {f"etcd_{kind}file": os.path.abspath(file) for kind, file in files.items() if file}
-        settings["store-elsewhere"] = {"etcd_servers": etcd, **paths}
+        config.external_etcd = {"etcd_servers": etcd, **paths}
         etcd = 0
     if behavior := hollow.given(options):
-        settings["hollow"] = behavior
+        config.hollow = behavior
     shape = (options.nodes, etcd, options.apiservers, options.runtime, options.api_port)
     flags = OptionalFlags(options)
     return UpOptions(
         options.name,
         *shape,
         options.timeout or None,
-        settings=settings,
+        settings=config.as_stored(),
         endpoint=options.container_runtime_endpoint,
         hollow_nodes=flags.hollow_nodes,
         upstream=up_config.upstream(options),

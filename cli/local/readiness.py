@@ -11,6 +11,7 @@ from minik8s.cli.resource.manifests import read
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.ownership import stranger_at
+from minik8s.cluster.state.variants import Compose
 from minik8s.kubeclient import Client, Config
 
 if TYPE_CHECKING:
@@ -81,7 +82,7 @@ async def _show_service(
 
 async def _await_answer(result: "Result", address: str, port: int, deadline: Deadline) -> tuple[Outcome, str]:
     """Wait for a server at an address. Return the outcome and, if the server is not the cluster's, the reason."""
-    is_routed = not result.spec.uses_compose and not ip_address(address).is_loopback
+    is_routed = not isinstance(result.spec.layout, Compose) and not ip_address(address).is_loopback
     if is_routed and (stranger := stranger_at(result.spec, result.home, address, port)):
         return Outcome.REFUSED, stranger  # a request would go to another machine
     outcome = await wait_for_port(address, port, deadline)

@@ -65,7 +65,7 @@ def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> i
     deadline = deadline_of(options)
     wanted = up_options(options)
     if options.faults is not None:
-        wanted.settings["fault-injection"] = True
+        wanted.config.fault_injection = True
     cluster = temporary.start(wanted, progress, start)
     try:
         if options.filename:

@@ -9,13 +9,14 @@ from minik8s.cli.flags import OptionalFlags
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.planning.config.upstreamflag import parse
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.config import ClusterConfig
+from minik8s.cluster.state.variants import Compose
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ClusterFlags
     from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
     from minik8s.cluster.progress import Progress
     from minik8s.cluster.state.home import Home
-    from minik8s.cluster.state.spec import Settings
 
 
 def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
@@ -41,18 +42,18 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         start = configured.up
     if options.name is None:
         options.name = selection.for_up()
-    settings: Settings = {}
+    config = ClusterConfig()
     if options.listen:
         from minik8s.cluster.planning import listen
 
-        settings["hosts"] = listen.names(options.listen)
+        config.hosts = listen.names(options.listen)
     if (is_published := OptionalFlags(options).publish_services) is not None:
-        settings["publish-services"] = is_published
+        config.publish_services = is_published
     if is_published:
-        settings["machines"] = True  # the host agent writes the rules
+        config.machines = True  # the host agent writes the rules
 
     def with_settings(requested: UpOptions, progress: Progress) -> Result:
-        requested.settings.update(settings)
+        requested.config |= config
         return start(requested, progress)
 
     return with_settings
@@ -75,9 +76,9 @@ def upstream(options: ClusterFlags) -> dict[str, str]:
 
 def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
     """Once the cluster is up, print the kubeconfig for remote access and install the boot unit, if requested."""
-    if result.spec.settings.get("hosts"):
+    if result.spec.config.hosts:
         progress.done(f"other machines reach it with {remote_access.kubeconfig(result.home, result.spec)}")
-    if options.boot and result.spec.uses_compose:
+    if options.boot and isinstance(result.spec.layout, Compose):
         progress.note("--boot installs no unit: this cluster starts whenever Docker does")
     elif options.boot:
         from minik8s.cluster.processes import boot

@@ -248,7 +248,7 @@ class Course:
     @property
     def lacks_pod_network(self) -> bool:
         """Whether the cluster's pods share the machine's network, because it forbids the user's namespaces."""
-        return self._is_native and not Spec.load(self.home).bridged
+        return self._is_native and not Spec.load(self.home).network.has_pod_network
 
     @property
     def _is_native(self) -> bool:

@@ -13,6 +13,7 @@ from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs
 from minik8s.kubeclient import ApiError
@@ -92,7 +93,8 @@ class OperatorPod:
 
     def listener(self) -> socket.socket:
         # Without root, a relay carries a Pod's connections to some address of this machine other than loopback.
-        return socket.create_server(("0.0.0.0" if self._spec.rootless else self._spec.host_address, 0))
+        address = "0.0.0.0" if isinstance(self._spec.network, Rootless) else self._spec.host_address
+        return socket.create_server((address, 0))
 
     async def start(self, port: int) -> None:
         self._incarnations += 1

@@ -81,8 +81,8 @@ class Testbed:
         self.operator: Operator
 
     async def start_cluster(self) -> None:
-        hollow = {"nodes": str(_HOLLOW_NODES), "taint": "false", "probe-delays": "false"}
-        options = UpOptions(nodes=0 if self.plan.command else 1, settings={"hollow": hollow})
+        options = UpOptions(nodes=0 if self.plan.command else 1)
+        options.config.hollow = {"nodes": str(_HOLLOW_NODES), "taint": "false", "probe-delays": "false"}
 
         def start() -> None:
             self._cluster = temporary.start(options, Progress(quiet=True))

@@ -28,8 +28,10 @@ from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN
 from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.environment import isolated, naming
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.variants import Compose, Kubeadm
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs, system
 from minik8s.diagnosis import Diagnosis
@@ -84,7 +86,9 @@ class Cluster:
         self, *, context: str = "", config: str | os.PathLike[str] = "", faults: bool = False, **options: Any
     ) -> None:
         if faults:
-            options["settings"] = {**options.get("settings", {}), "fault-injection": True}
+            requested = ClusterConfig(options.get("settings")).copy()
+            requested.fault_injection = True
+            options["settings"] = requested.as_stored()
         self._background = BackgroundLoop()
         self.namespace = "default"
         self.own: temporary.Temporary | None = None
@@ -361,10 +365,11 @@ class Cluster:
     @cached_property
     def clock(self) -> Clock:
         """The cluster's wall clock, which can be advanced."""
-        if self.own and self.own.spec.has_kubeadm_layout:
-            raise ClusterError("with layout='kubeadm' the components run in pods, which keep the real time")
-        if self.own and self.own.spec.uses_compose:
-            raise ClusterError("with provider='compose' the components run in containers, which keep the real time")
+        match self.own and self.own.spec.layout:
+            case Kubeadm():
+                raise ClusterError("with layout='kubeadm' the components run in pods, which keep the real time")
+            case Compose():
+                raise ClusterError("with provider='compose' the components run in containers, which keep the real time")
         return Clock(self)
 
     @cached_property
@@ -404,7 +409,7 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
     # Another version may need a download, and the nodes will not have it.
     progress = Progress(sys.stderr, quiet=options.kubernetes_version is None)
     if not config:
-        names_no_nodes = options.nodes is None and options.hollow_nodes is None and not options.has_hollow_settings
+        names_no_nodes = options.nodes is None and options.hollow_nodes is None and not options.config.uses_hollow_nodes
         if names_no_nodes and not system.LINUX and options.provider != "compose":
             options.hollow_nodes = 1
         return temporary.start(options, progress), []

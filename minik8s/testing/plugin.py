@@ -436,7 +436,7 @@ def _cluster_of(item: pytest.Item) -> Any:
 def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     """Start the faults of a test whose cluster was started for them. They end when its report has been made."""
     cluster = _cluster_of(item)
-    if getattr(cluster, "own", None) and cluster.own.spec.settings.get("fault-injection"):
+    if getattr(cluster, "own", None) and cluster.own.spec.config.fault_injection:
         from minik8s.testing.faultrun import FaultRun
 
         components = item.config.getoption("--mk8s-fault-targets") == "components"

@@ -11,6 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.lifecycle.temporary import Temporary
+from minik8s.cluster.state.variants import Compose
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError
 from minik8s.testing.objects import format_event
@@ -74,10 +75,11 @@ class FailureReporter:
 
     def _limitations(self) -> str:
         """Return the host warnings that ``mk8s up`` would print. The plugin starts clusters without printing them."""
-        if self._cluster.own is None or self._cluster.own.spec.uses_compose:
+        if self._cluster.own is None or isinstance(self._cluster.own.spec.layout, Compose):
             return ""
         spec = self._cluster.own.spec
-        host = hostchecks.Host(spec, "" if spec.bridged else network.netns_error(), accept_less=True)
+        netns_error = "" if spec.network.has_pod_network else network.netns_error()
+        host = hostchecks.Host(spec, netns_error, accept_less=True)
         return "\n".join(line for finding in hostchecks.findings(host) for line in finding.lines())
 
     def _events(self) -> str:

@@ -16,12 +16,12 @@ def kubeconfig(home: Home, spec: Spec) -> Path | None:
     only.
     """
     file = home.path / "kubeconfig-remote"
-    if not spec.settings.get("hosts"):
+    if not spec.config.hosts:
         file.unlink(missing_ok=True)
         return None
     from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
 
-    server = spec.api_url(host=spec.settings["hosts"][0])
+    server = spec.api_url(host=spec.config.hosts[0])
     kubeconfig.update(file, kubeconfig.render(kubeconfig.Access(spec.name, server, "admin", "admin"), Pki(home.pki)))
     return file

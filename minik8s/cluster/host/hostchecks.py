@@ -23,6 +23,7 @@ from minik8s.cluster.state import disk
 from minik8s.cluster.state import home as homes
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged, Rootless
 from minik8s.componentbase import optional
 from minik8s.componentbase.host import diskspace, system
 from minik8s.componentbase.linux import cgroups, inotify, xtables
@@ -99,7 +100,7 @@ class Host(NamedTuple):
 
 
 def _user_namespaces(host: Host) -> Finding | None:
-    if host.spec.rootless or not (error := unshare_error()):
+    if isinstance(host.spec.network, Rootless) or not (error := unshare_error()):
         return None
     lost = "no image from a registry runs, no volume can be mounted, and containers are plain processes"
     brief = "containers are plain processes, without registry images or volumes"
@@ -146,7 +147,7 @@ def _unusable_network() -> Finding | None:
 
 
 def _node_network(host: Host) -> Finding | None:
-    if host.spec.bridged:
+    if isinstance(host.spec.network, Bridged):
         return _unusable_network() if host.is_thorough and has_root() else None
     lost = host.spec.limitations + ("; two pods cannot listen on one port" if host.native else "")
     if not host.why_not:
@@ -454,7 +455,7 @@ def _resolver(host: Host) -> Finding | None:
         if resolvconf.STUB in servers and scope.BOOTED.is_dir():
             fix = f"{remedies.sudo()}systemctl restart systemd-resolved"
         return Finding(f"no DNS server listens on {', '.join(servers)}", lost, fix, brief=lost)
-    if host.spec.bridged and not local and all(":" in server for server in servers):
+    if isinstance(host.spec.network, Bridged) and not local and all(":" in server for server in servers):
         lost = "nodes cannot resolve the names of registries"
         fix = "add an IPv4 nameserver to /etc/resolv.conf"
         return Finding("/etc/resolv.conf names IPv6 servers only", lost, fix, brief=lost)
@@ -497,7 +498,7 @@ def _docker(host: Host) -> Finding | None:
 def _containerd(host: Host) -> Finding | None:
     spec = host.spec
     if not has_root():
-        if spec.endpoint or not spec.rootless:
+        if spec.endpoint or not isinstance(spec.network, Rootless):
             cause = (
                 "a containerd of the machine needs root"
                 if spec.endpoint
@@ -528,8 +529,8 @@ CHECKS = (
     Check("open files", lambda host: system.LINUX, _open_files),
     Check(_USER_NAMESPACES, lambda host: host.native and not has_root(), _user_namespaces, is_required=True),
     Check("node network", lambda host: host.has_nodes, _node_network),
-    Check("iptables", lambda host: host.has_nodes and host.spec.bridged, _iptables),
-    Check("subordinate ids", lambda host: host.native and host.spec.rootless, _subordinate_ids),
+    Check("iptables", lambda host: host.has_nodes and isinstance(host.spec.network, Bridged), _iptables),
+    Check("subordinate ids", lambda host: host.native and isinstance(host.spec.network, Rootless), _subordinate_ids),
     Check("cgroup controllers", lambda host: host.has_nodes and has_root(), _controllers),
     Check(
         "systemd delegation",

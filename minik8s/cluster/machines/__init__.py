@@ -2,7 +2,7 @@
 join``.
 
 The *first host* is the one on which ``mk8s up`` created the cluster; the others are *joined hosts*. They differ
-in layout, which :attr:`Spec.host_is_node` names. Every control plane has the same settings and authority. Read in this
+in their network, as :attr:`Spec.role` tells. Every control plane has the same settings and authority. Read in this
 order:
 
 - :mod:`.tokens`: bootstrap tokens and the objects that allow joining

@@ -27,6 +27,7 @@ from minik8s.cluster.planning.parts import API, REST
 from minik8s.cluster.processes.health import HealthClient
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 from minik8s.componentbase import wait
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
@@ -53,7 +54,7 @@ async def run(home: Home, client: Client, nodes: Informer) -> None:
         nonlocal announced
         if not machine.is_control_plane(spec):
             return
-        if announced != (announcement := (controlplanes.own(spec), spec.settings.get("wireguard"))):
+        if announced != (announcement := (controlplanes.own(spec), spec.config.wireguard)):
             await tokens.ensure_bootstrap_objects(client, home, spec)
             announced = announcement
         await _label_node(client, nodes, spec)
@@ -74,9 +75,9 @@ async def _follow_wireguard(home: Home, client: Client, nodes: Informer, spec: S
 
     The pods keep running, and keep their addresses.
     """
-    if not (spec.host_is_node and spec.settings.get("wireguard")):
+    if not (isinstance(spec.role, Joined) and spec.config.wireguard):
         return
-    current = spec.settings["joined"].get("wireguard")
+    current = spec.joined.wireguard
     pod_cidr = podnetworks.claimed(nodes.get(machine.name(spec)) or {})
     if not pod_cidr or (current and current["key"]):
         return
@@ -86,7 +87,7 @@ async def _follow_wireguard(home: Home, client: Client, nodes: Informer, spec: S
         return
     await asyncio.to_thread(wireguard.require)
     switched = copy.deepcopy(spec)
-    switched.settings["joined"]["wireguard"] = wanted
+    switched.joined.wireguard = wanted
     await joinedhost.renew_certificates(switched, home, datetime.datetime.now(datetime.UTC))
 
     def restart() -> None:
@@ -178,9 +179,9 @@ class _SettingsFollower:
     async def _read_store(self, spec: Spec, config: dict[str, str]) -> sharedsettings.Shared:
         """Return the cluster's settings. Read them anew if the announced digest or this machine's spec has changed."""
         is_announced = config.get("digest") == sharedsettings.digest(self._shared)
-        if not is_announced or self._synced != spec.settings.get("synced") or time.monotonic() > self._due:
+        if not is_announced or self._synced != spec.config.synced or time.monotonic() > self._due:
             self._shared = await sharedsettings.publish(spec, self._home, {})
-            self._synced = spec.settings.get("synced")
+            self._synced = spec.config.synced
         return self._shared
 
     async def _share(self, config: dict[str, str]) -> None:
@@ -227,7 +228,7 @@ def _give_way() -> NoReturn:
 
 async def _label_node(client: Client, nodes: Informer, spec: Spec) -> None:
     """Give this machine's first node the control plane's role, unless its configuration gives that to another."""
-    registrations = spec.settings.get("nodes", {}).values()
+    registrations = spec.config.registrations.values()
     if any(controlplanes.ROLE_LABEL in registration["labels"] for registration in registrations):
         return
     for name in spec.node_names[:1]:

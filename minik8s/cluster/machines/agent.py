@@ -169,7 +169,7 @@ def local_names(spec: Spec) -> set[str]:
     addresses = set()
     for link in links:
         addresses |= {info["local"] for info in link.get("addr_info", ()) if "local" in info}
-    return {*api_sans(spec), *spec.settings.get("hosts", ()), *addresses}
+    return {*api_sans(spec), *spec.config.hosts, *addresses}
 
 
 # -- workers --

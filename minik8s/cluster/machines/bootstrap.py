@@ -27,8 +27,10 @@ from minik8s.cluster.machines import (
 )
 from minik8s.cluster.machines.tokens import read_network_config, read_workers_settings
 from minik8s.cluster.planning import joined
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, JoinedSettings, Spec, others
+from minik8s.cluster.state.variants import MachineNetwork
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
@@ -62,9 +64,11 @@ async def bootstrap_node(home: Home, place: JoinTarget, token: str, certificate_
         "pods": "",
         "dns": "",
     }
-    spec = Spec(home.name, bridged=False, settings={"names": [place.node], "joined": joined_settings})
+    spec = Spec.create(home.name, MachineNetwork(), ClusterConfig())
+    spec.config.node_names = [place.node]
+    spec.config.joined = joined_settings
     if place.kubelet_flags:
-        spec.settings["flags"] = {f"kubelet-{place.node}": place.kubelet_flags}
+        spec.config.flags = {f"kubelet-{place.node}": place.kubelet_flags}
     spec.ports = {endpoint: ports.choose(preferred, ()) for endpoint, preferred in joined.ports(place.node).items()}
     async with _joining(home, spec, token) as client:
         if certificate_key:
@@ -79,8 +83,9 @@ async def renew_worker(home: Home, spec: Spec, place: JoinTarget, token: str) ->
 
     It asks as itself if it still can, since a token gets no certificate in the name of a Ready node.
     """
-    addresses: Any = {"server": place.server, "first": place.first, "address": _source_address(place.first)}
-    spec.settings["joined"].update(addresses)
+    spec.joined.address = _source_address(place.first)
+    spec.joined.server = place.server
+    spec.joined.seed_address = place.first
     kubelet_client, *remaining = joined.plan(spec, home).certificates
     async with _joining(home, spec, token) as client:
         try:
@@ -96,7 +101,7 @@ async def renew_worker(home: Home, spec: Spec, place: JoinTarget, token: str) ->
 @contextlib.asynccontextmanager
 async def _joining(home: Home, spec: Spec, token: str) -> AsyncIterator[Client]:
     """Yield a client with the token. If the block succeeds, write the kubeconfigs and save ``spec``."""
-    server = spec.settings["joined"]["server"]
+    server = spec.joined.server
     config = Config(server, ca=(home.pki / "ca.crt").read_bytes(), token=token)
     try:
         async with Client(config, user_agent="mk8s-join") as client:
@@ -129,7 +134,6 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
     ``key`` is the ``--certificate-key`` that decrypts the CA keys.
     """
     [node] = spec.node_names
-    joined_settings = spec.settings["joined"]
     port = urlsplit(client.config.server).port or 443
 
     trusted = (home.pki / "ca.crt").read_bytes()
@@ -143,17 +147,17 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
         )
     spec.ports |= {endpoint: ports.choose(preferred, ()) for endpoint, preferred in joined.control_ports(node).items()}
     spec.ports["apiserver-0"] = port
-    joined_settings["members"] = ""  # marks this host as a control plane, which decides the certificates that it needs
+    spec.joined.earlier_members = ""  # marks this host as a control plane, which decides its certificates
     provisional = joinedhost.ensure_certificates(spec, home)
     async with _client_as(client, home, "admin") as authenticated:
         planes = await controlplanes.listed(authenticated)
         for plane in planes:
-            if node in plane.nodes or plane.address == joined_settings["address"]:
+            if node in plane.nodes or plane.address == spec.joined.address:
                 raise ClusterError(
                     f"the cluster has the control plane {plane.name} at {plane.address} already: if this machine "
                     f"replaces it, first run 'mk8s node remove {plane.name}' on another control plane"
                 )
-        planes.sort(key=lambda plane: plane.address != joined_settings["first"])  # that one is known to be alive
+        planes.sort(key=lambda plane: plane.address != spec.joined.seed_address)  # that one is known to be alive
         urls = spec.store.external_urls or [url for plane in planes for url in plane.members.values()]
         held = await sharedsettings.read(spec, home, urls) if urls else None
         if held is None or held.settings is None:
@@ -165,11 +169,11 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
             (home.pki / f"{name}.{suffix}").unlink()
     joinedhost.ensure_certificates(spec, home)
     if not spec.store.members:
-        joined_settings["votes"] = True  # it has no member to promote
+        spec.joined.votes = True  # it has no member to promote
         return
-    joined_settings["store"] = held.url
+    spec.joined.joined_through = held.url
     try:
-        joined_settings["members"] = await store.add(home, held.url, joined.peer_url(spec))
+        spec.joined.earlier_members = await store.add(home, held.url, joined.peer_url(spec))
     except ApiError as error:
         raise ClusterError(
             f"the store takes no new member ({error}). All control planes must be up and have finished "
@@ -194,7 +198,7 @@ async def _load_network_config(spec: Spec, home: Home, client: Client) -> dict[s
     slots = {f"10.{64 + slot}.0.0/16": slot for slot in range(SLOTS)}
     if config.get("slot", "") in map(str, range(SLOTS)) and str(subnet).endswith("/16"):  # one that the user chose
         slots[str(subnet)] = int(config["slot"])
-        spec.settings["subnet"] = str(subnet)
+        spec.config.subnet = str(subnet)
     pods_are_in_subnet = subnet is not None and pods is not None and pods.subnet_of(subnet)
     if str(subnet) not in slots or not pods_are_in_subnet or not ipv4(config.get("dns")):
         raise ClusterError("the cluster's network ConfigMap is invalid")
@@ -208,8 +212,9 @@ async def _load_network_config(spec: Spec, home: Home, client: Client) -> dict[s
     services = ipv4_network(config.get("services", SERVICE_CIDR))
     if services is None:
         raise ClusterError("the cluster's network ConfigMap is invalid")
-    spec.settings["service-subnet"] = str(services)
-    spec.settings["joined"].update({"pods": str(pods), "dns": config["dns"]})
+    spec.config.service_subnet = str(services)
+    spec.joined.cluster_cidr = str(pods)
+    spec.joined.dns_address = config["dns"]
     if "wireguard" in config or wireguard.FOR_ALL in config:
         await _configure_wireguard(spec, home, client, config)
     return config
@@ -218,10 +223,10 @@ async def _load_network_config(spec: Spec, home: Home, client: Client) -> dict[s
 async def _configure_wireguard(spec: Spec, home: Home, client: Client, config: dict[str, Any]) -> None:
     """Publish this host's public key on its Node, and store the hub's and our own address in ``spec``."""
     wireguard.require()
-    annotations = wireguard.node_annotations(home, spec.settings["joined"]["first"])
+    annotations = wireguard.node_annotations(home, spec.joined.seed_address)
     [node] = spec.node_names
     pod_cidr = await _register_node(client, node, {key: value for key, value in annotations.items() if value})
-    spec.settings["joined"]["wireguard"] = wireguard.spoke_settings(config, pod_cidr)
+    spec.joined.wireguard = wireguard.spoke_settings(config, pod_cidr)
 
 
 async def _register_node(client: Client, node: str, annotations: dict[str, str]) -> IPv4Network:

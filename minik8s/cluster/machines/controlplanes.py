@@ -11,6 +11,7 @@ import orjson
 
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Creator
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client, Informer, InformerFactory
@@ -41,10 +42,10 @@ class ControlPlane:
 def own(spec: Spec) -> ControlPlane:
     """Describe this machine, which must be a control plane."""
     address = machine.address(spec)
-    host = address or next(iter(spec.settings.get("hosts", ())), spec.host_address)
+    host = address or next(iter(spec.config.hosts), spec.host_address)
     members = dict(zip(machine.members(spec), machine.store_urls(spec, host), strict=False))
     server = machine.view(spec).api_url(host=host)
-    return ControlPlane(machine.name(spec), address, server, spec.node_names, not spec.host_is_node, members)
+    return ControlPlane(machine.name(spec), address, server, spec.node_names, isinstance(spec.role, Creator), members)
 
 
 def parse(config_map: dict[str, Any] | None) -> list[ControlPlane]:

@@ -25,6 +25,7 @@ from minik8s.cluster.planning.addons import GATEWAY
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Creator, Joined
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile
 from minik8s.componentbase.linux import netns
@@ -103,12 +104,12 @@ class HostNetwork:
     async def _sync(self, spec: Spec) -> None:
         self._write_servers(spec)
         nodes = self._nodes.list()
-        topology = await self._topology(spec) if spec.host_is_node else None
+        topology = await self._topology(spec) if isinstance(spec.role, Joined) else None
         desired = routing.for_joined_host(spec, nodes, topology) if topology else routing.for_first_host(spec, nodes)
         if desired is None:
             self._applied = None
             return
-        if spec.settings.get("publish-services"):
+        if spec.config.publish_services:
             if topology is None:
                 self._needs_services.set()
                 await self._services.wait_synced()
@@ -162,10 +163,10 @@ class HostNetwork:
 
     async def _topology(self, spec: Spec) -> Topology:
         planes = controlplanes.cached(self._planes)
-        seed = spec.settings["joined"]["first"]
+        seed = spec.joined.seed_address
         origin = next((plane for plane in planes if plane.bridged), None)
         known_addresses = {*(plane.address for plane in planes), *meshed(self._nodes.list()).values()}
-        tunnel = spec.settings["joined"].get("wireguard")
+        tunnel = spec.joined.wireguard
         if tunnel and not tunnel["key"]:  # the origin is gone, or has been off since the cluster uses WireGuard
             address = ""
         elif origin is None:
@@ -194,7 +195,7 @@ class HostNetwork:
 
     async def _run_for_gateway(self, spec: Spec) -> None:
         name = machine.name(spec)
-        is_origin = not spec.host_is_node
+        is_origin = isinstance(spec.role, Creator)
         await asyncio.gather(self._nodes.wait_synced(), self._planes.wait_synced())
         await wait.until_async(lambda: is_origin or not self._has_unlisted_origin(spec), None, _POLL_PERIOD)
         leases = self._client.resource("coordination.k8s.io/v1", "leases")

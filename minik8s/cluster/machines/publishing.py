@@ -16,6 +16,7 @@ from minik8s.cluster.host.networking import gateway
 from minik8s.cluster.machines.routing import MASQUERADE, PUBLISH, UNTRACKED, RoutingState
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Creator
 
 _INGRESS_PORTS = (80, 443)
 _PROTOCOLS = ("TCP", "UDP", "SCTP")
@@ -35,7 +36,7 @@ def with_rules(
     forwards = [forward for service in services for forward in _forwards(service, address, pool, node_address)]
     if spec.has_addon("ingress"):
         forwards += [("tcp", port, ingress) for port in _INGRESS_PORTS]
-    mapped = {(protocol, port) for protocol, _, port, *_ in spec.settings.get("published", ())}  # extraPortMappings
+    mapped = {(mapping.protocol, mapping.port) for mapping in spec.config.published}  # extraPortMappings
 
     translated = f"-m conntrack --ctstate DNAT --ctorigdst {address} --ctreplsrc {spec.subnet}"
     chains = dict(state.chains)
@@ -44,7 +45,7 @@ def with_rules(
         for protocol, port, target in forwards
         if (protocol, port) not in mapped
     )
-    if not spec.host_is_node:
+    if isinstance(spec.role, Creator):
         chains[MASQUERADE] = (f"-s {spec.subnet} {translated} -j MASQUERADE",)  # or a node would get the reply directly
         # With br_netfilter, conntrack would take a packet on its way from the gateway to a node for a new connection.
         chains[UNTRACKED] = (f"-i {spec.bridge} -d {pool} -j CT --notrack",)

@@ -24,6 +24,7 @@ from minik8s.cluster.machines import iproute, tunnels, wireguard
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import GATEWAY
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 _PROTOCOL = "97"
@@ -103,7 +104,7 @@ def check_wireguard(spec: Spec, nodes: Iterable[dict[str, Any]], *, has_several_
         f"these machines stay without WireGuard: {plain}. Their traffic with the others needs the machine that created "
         "the cluster. Install wireguard-tools on each, and this release of minik8s; then: mk8s token create --wireguard"
     )
-    if has_several_planes and not spec.settings.get("wireguard"):
+    if has_several_planes and not spec.config.wireguard:
         raise ClusterError(problem)
     return problem
 
@@ -115,7 +116,7 @@ def plain_nodes(spec: Spec, nodes: Iterable[dict[str, Any]]) -> list[str]:
         ip = internal_ip(node)
         if ip is None or hollow.LABEL in meta.labels(node) or annotation(node, wireguard.KEY):
             continue
-        has_hub = meta.name(node) in spec.node_names or spec.settings.get("wireguard")
+        has_hub = meta.name(node) in spec.node_names or spec.config.wireguard
         if not (has_hub and ip in IPv4Network(spec.subnet)):
             names.append(meta.name(node))
     return names
@@ -127,7 +128,7 @@ def for_first_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState:
     They route to each joined host's pods, and let joined hosts reach the local nodes and pods.
     """
     granted = podnetworks.granted(nodes, ipv4_network(spec.cluster_cidr))
-    uses_wireguard = spec.settings.get("wireguard")
+    uses_wireguard = spec.config.wireguard
     keys = wireguard.keys(spec, nodes) if uses_wireguard else {}
     plain_hosts = {name: ip for name, ip in remote_nodes(spec, nodes).items() if name not in keys}
     routes = {str(granted[name]): str(ip) for name, ip in plain_hosts.items() if name in granted}
@@ -151,9 +152,8 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]], topology: Topology 
     origin, which is also the way between hosts with and without WireGuard, and to those of earlier releases.
     """
     [node] = spec.node_names
-    settings = spec.settings["joined"]
-    topology = topology or Topology(settings["first"])
-    granted = podnetworks.granted(nodes, ipv4_network(settings["pods"]), first=node)
+    topology = topology or Topology(spec.joined.seed_address)
+    granted = podnetworks.granted(nodes, ipv4_network(spec.joined.cluster_cidr), first=node)
     pod_cidr = granted.get(node)
     if pod_cidr is None:
         return None
@@ -161,7 +161,7 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]], topology: Topology 
     mac_addresses = {str(ip): tunnels.link_address(ip) for ip in plain_hosts.values()}
     if topology.origin:
         mac_addresses[topology.origin] = tunnels.FIRST
-    encrypted = wireguard.spoke_interface(spec, nodes, granted, topology) if spec.has_wireguard_address else None
+    encrypted = wireguard.spoke_interface(spec, nodes, granted, topology) if spec.role.wireguard else None
     if encrypted:  # all cluster traffic arrives through WireGuard
         device = wireguard.device(spec)
         routes = {} if topology.origin else {spec.subnet: _UNREACHABLE}
@@ -191,7 +191,7 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]], topology: Topology 
     if is_holder:
         chains[GATEWAY_INPUT] = (f"-i {spec.link(GATEWAY)} -j ACCEPT",)
         chains[MASQUERADE] = (f"-s {gateway.address(spec)}/32 ! -d {spec.subnet} -j MASQUERADE",)
-    mac_address = tunnels.link_address(IPv4Address(settings["address"]))
+    mac_address = tunnels.link_address(IPv4Address(spec.joined.address))
     end = tunnels.VxlanEndpoint(mac_address, str(pod_cidr.network_address), mac_addresses)  # no pod has that address
     return RoutingState(routes, tuple(rules), end, encrypted, chains)
 
@@ -214,7 +214,7 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
     forward_chain, input_chain = chains_of(spec)
     _ensure_chain("FORWARD", "", forward_chain, ways.rules)
     _sync_optional_chains(spec, ways.chains)
-    if spec.host_is_node:
+    if isinstance(spec.role, Joined):
         with network.configuring() as netlink:
             rejections = [f"-o {link} -j REJECT" for link in edge.uplinks(netlink, spec.service_cidr)]
         _ensure_chain("OUTPUT", f"-d {spec.service_cidr} ", _output_chain(spec), rejections)
@@ -230,8 +230,8 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
         _ensure_chain("INPUT", f"-p udp -m udp --dport {tunnels.PORT} ", input_chain, tunnels.input_rules(routed_hosts))
     tunnels.ensure(spec, ways.end, routed_hosts)
     wanted = {cidr: machine for cidr, machine in ways.routes.items() if machine in (*is_routed, _UNREACHABLE)}
-    if spec.host_is_node:  # the kubelet adds the routes to the pods of hosts on the same link
-        pods = IPv4Network(spec.settings["joined"]["pods"])
+    if isinstance(spec.role, Joined):  # the kubelet adds the routes to the pods of hosts on the same link
+        pods = IPv4Network(spec.joined.cluster_cidr)
         wanted = {
             cidr: via for cidr, via in wanted.items() if via in routed_hosts or not IPv4Network(cidr).subnet_of(pods)
         }

@@ -16,7 +16,7 @@ import hashlib
 import shutil
 from collections.abc import AsyncIterator, Collection
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 import orjson
 
@@ -26,12 +26,14 @@ from minik8s.cluster.planning import flagfiles, machine
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.processes import flagcheck
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 KEY = "/minik8s/settings"
-EXTERNAL_ETCD = "store-elsewhere"
+EXTERNAL_ETCD = ClusterConfig.external_etcd.key
 _ENCODED_KEY = base64.b64encode(KEY.encode()).decode()
 _FLAGS = "flags."
 _PLAIN = [name for name in machine.CLUSTER_SETTINGS if name not in ("flags", EXTERNAL_ETCD)]
@@ -62,12 +64,12 @@ class Held(NamedTuple):
 
 def export(spec: Spec) -> Shared:
     """Return this machine's copy of the cluster's settings, in a form that names no file or address of its own."""
-    shared: Shared = {name: spec.settings.get(name) for name in _PLAIN}
-    shared["hosts"] = [host for host in spec.settings.get("hosts", ()) if host != machine.address(spec)]
-    shared["snapshots"] = spec.settings.get("snapshots") or None
+    shared: Shared = spec.config.select(_PLAIN)
+    shared["hosts"] = [host for host in spec.config.hosts if host != machine.address(spec)]
+    shared["snapshots"] = spec.config.snapshots or None
     shared[EXTERNAL_ETCD] = flagfiles.pack(flags_of(**spec.store.flags))
     for component in MODULES:
-        shared[_FLAGS + component] = flagfiles.pack(spec.settings.get("flags", {}).get(component, ()))
+        shared[_FLAGS + component] = flagfiles.pack(spec.config.flags.get(component, ()))
     return shared
 
 
@@ -77,21 +79,21 @@ def for_workers(shared: Shared) -> Shared:
 
 def edits(spec: Spec) -> Shared:
     """Return the settings that changed on this machine, or in its files, since it last agreed with the cluster."""
-    synced = spec.settings.get("synced", {})
+    synced = spec.config.synced
     if synced:  # perhaps by a release without this setting
-        synced = {"snapshots": [digest(None)] * 2} | synced
+        synced = {"snapshots": [digest(None)] * 2, **synced}
     return {name: value for name, value in export(spec).items() if name in synced and digest(value) != synced[name][1]}
 
 
 def changed_settings(spec: Spec, shared: Shared) -> Shared:
     """Return those of the cluster's settings that changed since this machine last agreed with them."""
-    synced = spec.settings.get("synced", {})
+    synced = spec.config.synced
     return {name: value for name, value in shared.items() if name not in synced or digest(value) != synced[name][0]}
 
 
 def adopt(spec: Spec, home: Home, shared: Shared) -> None:
     """Copy settings into ``spec``, without saving it. Raises ClusterError if this machine cannot run with them."""
-    settings = cast("dict[str, Any]", spec.settings)
+    config = spec.config
     try:
         current = export(spec)
     except ClusterError:  # a file is gone, so the cluster's copy takes its place
@@ -102,24 +104,22 @@ def adopt(spec: Spec, home: Home, shared: Shared) -> None:
         if name.startswith(_FLAGS):
             component = name.removeprefix(_FLAGS)
             arguments = flagfiles.unpack(value, home)
-            if not settings.get("upstream", {}).get(component):
+            if not config.upstream.get(component):
                 flagcheck.check([(component, _by_name(arguments))], set(), [])
-            settings.setdefault("flags", {})[component] = arguments
+            config.flags = {**config.flags, component: arguments}
         elif name == EXTERNAL_ETCD and value["flags"]:
             flags = _by_name(flagfiles.unpack(value, home))
-            settings[name] = {flag.replace("-", "_"): text for flag, text in flags.items()}
+            config.external_etcd = {flag.replace("-", "_"): text for flag, text in flags.items()}
         elif name == "hosts":
-            own = [host for host in settings.get(name, ()) if host == machine.address(spec)]
-            settings[name] = list(dict.fromkeys([*own, *value]))
-        elif value is None:
-            settings.pop(name, None)
-        elif name in _PLAIN:
-            settings[name] = value
-    if settings.get("proxy") == "nftables" and shutil.which("nft") is None:
+            own = [host for host in config.hosts if host == machine.address(spec)]
+            config.hosts = list(dict.fromkeys([*own, *value]))
+        elif value is None or name in _PLAIN:
+            config.assign({name: value})
+    if config.proxy_mode == "nftables" and shutil.which("nft") is None:
         raise ClusterError("the cluster's proxies use nftables: install the command nft (Debian package nftables)")
     local = export(spec)
     digests = {name: [digest(value), digest(local.get(name))] for name, value in shared.items()}
-    settings["synced"] = settings.get("synced", {}) | digests
+    config.synced = {**config.synced, **digests}
 
 
 def _by_name(arguments: list[str]) -> dict[str, str]:
@@ -134,8 +134,9 @@ def apply(spec: Spec, home: Home, shared: Shared) -> None:
         before = set()
     adopt(spec, home, shared)
     joinedhost.reload(spec, home)
-    for name in before - _copies(export(spec)) if spec.host_is_node else ():  # the origin's nodes may name them too
-        (home.path / flagfiles.FOLDER / name).unlink(missing_ok=True)
+    if isinstance(spec.role, Joined):  # the origin's nodes may name them too
+        for name in before - _copies(export(spec)):
+            (home.path / flagfiles.FOLDER / name).unlink(missing_ok=True)
 
 
 def _copies(shared: Shared) -> set[str]:
@@ -183,7 +184,7 @@ async def publish(spec: Spec, home: Home, changes: Shared) -> Shared:
     """
     while True:
         held = await read(spec, home)
-        if held.settings is None and spec.host_is_node and not spec.has_synced_settings:
+        if held.settings is None and isinstance(spec.role, Joined) and not spec.config.was_synced:
             return {}
         wanted = (held.settings or export(spec)) | changes
         if wanted == held.settings:

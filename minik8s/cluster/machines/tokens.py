@@ -23,6 +23,7 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Creator, ExternalStore, HostBridge, Kubeadm
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config
 
@@ -58,9 +59,9 @@ _READER_ROLES = {
 def joinable(spec: Spec) -> str:
     """Return the URL of this control plane's API server for joining hosts. Raises ClusterError if none can join."""
     spec = machine.view(spec)
-    if spec.has_kubeadm_layout:
+    if isinstance(spec.layout, Kubeadm):
         raise ClusterError("other machines cannot join a cluster with the kubeadm layout")
-    if not spec.bridged or spec.rootless:
+    if not isinstance(spec.network, HostBridge):
         raise ClusterError(
             "the nodes of this cluster have no network of their own, so other machines cannot reach them"
         )
@@ -68,12 +69,12 @@ def joinable(spec: Spec) -> str:
         raise ClusterError("other machines cannot join a cluster without iptables: install it, then mk8s down and up")
     if spec.dual:
         raise ClusterError("other machines cannot join a dual-stack cluster: routing between machines is IPv4 only")
-    if spec.has_custom_pod_subnet:
+    if spec.config.pod_subnet:
         raise ClusterError(
             "other machines cannot join a cluster with networking.podSubnet or disableDefaultCNI: "
             "create it without these fields, and choose its addresses with --subnet"
         )
-    hosts = spec.settings.get("hosts", [])
+    hosts = spec.config.hosts
     host = spec.role.store_address or next(iter(hosts), "")
     if not host:
         raise ClusterError(
@@ -113,11 +114,11 @@ def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]
         "dns": spec.dns_address,
         "ca": (home.pki / "ca.crt").read_text(),
     }
-    if spec.has_custom_subnet:
+    if spec.config.subnet:
         network_config["slot"] = str(spec.slot)
-    if spec.has_store_address and spec.members:  # for control planes of 0.2.0
+    if spec.config.store_address and spec.members:  # for control planes of 0.2.0
         network_config["store"] = machine.store_urls(spec, machine.address(spec))[0]
-    if spec.settings.get("wireguard") and not spec.host_is_node:
+    if spec.config.wireguard and isinstance(spec.role, Creator):
         network_config["wireguard"] = f"{wireguard.public_key(home)} {wireguard.port(spec)}"
     yield "v1", "configmaps", _config_map("kube-system", NETWORK, network_config)
     yield "v1", "configmaps", controlplanes.config_map(controlplanes.own(spec))
@@ -277,7 +278,7 @@ async def create(home: Home, spec: Spec, token_secret: dict[str, Any], certifica
         try:
             await share_with_workers(client, await sharedsettings.publish(spec, home, {}))
         except sharedsettings.StoreUnavailable as error:
-            if not spec.has_external_etcd:
+            if not isinstance(spec.store, ExternalStore):
                 raise
             if certificate_key:
                 raise ClusterError(f"{error}\ncontrol planes need etcd's JSON gateway: --enable-grpc-gateway") from None

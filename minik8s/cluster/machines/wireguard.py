@@ -13,8 +13,8 @@ An address behind NAT is useless to others, so a node's address is the first one
 its own key. A spoke publishes the public key in an annotation of its Node, which no other node may write. Its
 allowed IPs are that Node's pod CIDR.
 
-A spoke's ``spec.settings["joined"]`` is a :class:`JoinedSettings`. Its ``wireguard`` entry, a
-:class:`WireGuardSettings`, holds the hub's ``key`` and ``port``, and the spoke's own ``address`` in the tunnel.
+A spoke's ``spec.role.wireguard``, a :class:`WireGuardSettings`, holds the hub's ``key`` and ``port``, and the spoke's
+own ``address`` in the tunnel.
 
 Without kernel support, wireguard-go is used; it exits when its device is deleted.
 """
@@ -40,7 +40,7 @@ from minik8s.cluster.machines import iproute
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import WIREGUARD_PORT
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import JoinedSettings, Spec, WireGuardSettings
+from minik8s.cluster.state.spec import Spec, WireGuardSettings
 from minik8s.componentbase.host import statefile
 
 #: Node annotations: the host's public key, and its address for direct peers.
@@ -170,9 +170,8 @@ def spoke_interface(
 ) -> WireGuardInterface:
     """Return a spoke's WireGuard configuration. ``granted`` maps node names to pod CIDRs."""
     [own_name] = spec.node_names
-    joined: JoinedSettings = spec.settings["joined"]
-    tunnel: WireGuardSettings = joined["wireguard"]
-    topology = topology or Topology(joined["first"])
+    tunnel = spec.joined.tunnel
+    topology = topology or Topology(spec.joined.seed_address)
     hub_key = tunnel["key"]
     peers = defaultdict[str, frozenset[str]](frozenset)
     dial = {}
@@ -272,7 +271,7 @@ def _create_device(device_name: str) -> None:
 def start(spec: Spec, home: Home) -> None:
     """Create a spoke's device if it is missing, for the kubelet to listen on. The host agent adds its peers."""
     if device(spec) not in network.all_links():
-        ensure(spec, home, WireGuardInterface(spec.settings["joined"]["wireguard"]["address"], {}))
+        ensure(spec, home, WireGuardInterface(spec.joined.tunnel["address"], {}))
 
 
 def check_sessions(spec: Spec) -> frozenset[str]:

@@ -8,15 +8,15 @@ from minik8s.cluster.state.spec import Spec
 
 def configured_plan(spec: Spec, home: Home) -> Plan:
     cluster_plan = plan(spec, home)
-    if spec.settings:
+    if spec.config:
         from minik8s.cluster.planning import overrides
 
         overrides.apply(cluster_plan, spec, home)
-    if spec.has_upstream_binaries:
+    if spec.config.upstream:
         from minik8s.cluster.planning.upstream import plan as upstream
 
         upstream.apply(cluster_plan, spec, home)
-    if spec.has_addon_pods:
+    if spec.config.addon_pods:
         from minik8s.cluster.planning import addonpods
 
         addonpods.apply(cluster_plan, spec)

@@ -8,6 +8,7 @@ from dataclasses import replace
 from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Kubeadm
 
 PROVISIONER = "local-volume-provisioner"
 #: Where each node's proxy answers the DNS pod's queries for outside names. Only a node's own process can reach a
@@ -17,13 +18,13 @@ NODE_RESOLVER = "169.254.53.53"
 
 def has_dns(spec: Spec) -> bool:
     """Return whether a Deployment serves cluster DNS."""
-    return spec.has_addon("dns") and (spec.has_kubeadm_layout or spec.has_addon_pods)
+    return spec.has_addon("dns") and (isinstance(spec.layout, Kubeadm) or spec.config.addon_pods)
 
 
 def has_provisioner(spec: Spec) -> bool:
     """Return whether a Deployment provisions the volumes of the default StorageClass."""
-    lacks_process = spec.has_kubeadm_layout and bool(selection.program_of(spec, "controllers"))
-    return spec.has_addon("storage") and (spec.has_addon_pods or lacks_process)
+    lacks_process = isinstance(spec.layout, Kubeadm) and bool(selection.program_of(spec, "controllers"))
+    return spec.has_addon("storage") and (spec.config.addon_pods or lacks_process)
 
 
 def apply(plan: Plan, spec: Spec) -> None:

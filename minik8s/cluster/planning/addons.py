@@ -1,11 +1,10 @@
 """Plans the ingress controller and the cloud provider, which run in the gateway's network namespace."""
 
-from dataclasses import replace
-
 from minik8s.cluster.planning.parts import REST, Identity, Plan, Process, Request
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import HostBridge, Joined, Rootless
 
 #: The network namespace of the ingress controller and the cloud provider.
 GATEWAY = "gateway-0"
@@ -21,11 +20,11 @@ WIREGUARD_PORT = 8483
 
 def add_to_plan(cluster_plan: Plan, spec: Spec, home: Home) -> None:
     """Add the add-ons as on-demand processes. On a joined control plane, they run while it holds the gateway."""
-    if spec.host_is_node:  # the gateway has the same addresses as on the machine that created the cluster
-        spec = replace(spec, bridged=True)
+    if isinstance(spec.role, Joined):  # the gateway has the same addresses as on the machine that created the cluster
+        spec = spec.with_network(HostBridge())
         cloud = _cloud_provider(spec, home, "--manage-nodes=false", routed=False)  # the host has a proxy to balance
     else:
-        cloud = _cloud_provider(spec, home, routed=spec.bridged and not spec.rootless)
+        cloud = _cloud_provider(spec, home, routed=isinstance(spec.network, HostBridge))
     _add_credentials(cluster_plan, spec)
     if spec.has_addon("ingress"):
         cluster_plan.on_demand.append(_ingress_controller(spec, home))
@@ -34,7 +33,7 @@ def add_to_plan(cluster_plan: Plan, spec: Spec, home: Home) -> None:
 
 def router_address(spec: Spec) -> str:
     """Return the host's address on the link to the gateway's namespace."""
-    return f"{spec.prefix}.0.2" if spec.host_is_node else spec.host_address
+    return f"{spec.prefix}.0.2" if isinstance(spec.role, Joined) else spec.host_address
 
 
 def pool(spec: Spec, number: int) -> str:
@@ -42,10 +41,14 @@ def pool(spec: Spec, number: int) -> str:
 
     If the host has no route to the nodes, the pool is a loopback network specific to the cluster.
     """
-    if spec.bridged and not (spec.rootless and number == LOAD_BALANCER_POOL):
-        return f"{spec.prefix}.{number}.0/24"
-    second_octet = 100 + spec.ports.get("apiserver-0", 0) % 100
-    return f"127.{second_octet}.{number}.0/24"
+    match spec.network:
+        case HostBridge():
+            prefix = spec.prefix
+        case Rootless() if number != LOAD_BALANCER_POOL:
+            prefix = spec.prefix
+        case _:
+            prefix = f"127.{100 + spec.ports.get('apiserver-0', 0) % 100}"
+    return f"{prefix}.{number}.0/24"
 
 
 def pool6(spec: Spec) -> str:
@@ -80,9 +83,9 @@ def _ingress_controller(spec: Spec, home: Home) -> Process:
         tls_cert_file=home.pki / "ingress-server.crt",
         tls_private_key_file=home.pki / "ingress-server.key",
     )
-    if not spec.settings.get("ingress-stand-in", True):
+    if not spec.config.ingress_stand_in:
         flags += flags_of(stand_in="false")
-    if proxies := spec.settings.get("ingress-trusted-proxies"):
+    if proxies := spec.config.trusted_proxies:
         flags += flags_of(trusted_proxies=",".join(proxies))
     return _gateway_process(spec, "ingress", "minik8s.addons.ingress", flags, health_port)
 
@@ -99,7 +102,7 @@ def _cloud_provider(spec: Spec, home: Home, *extra_flags: str, routed: bool) -> 
     )
     if not spec.has_addon("loadBalancer"):  # it still runs, to take back the addresses and finalizers that it gave
         flags += flags_of(load_balancers="false")
-    if spec.settings.get("publish-services"):
+    if spec.config.publish_services:
         reserved = ",".join(map(str, sorted({*_MACHINE_PORTS, WIREGUARD_PORT + spec.slot, *spec.ports.values()})))
         networks = ",".join([*spec.networks, spec.service_cidr])
         flags += flags_of(publish_services="true", reserved_ports=reserved, cluster_networks=networks)
@@ -108,7 +111,7 @@ def _cloud_provider(spec: Spec, home: Home, *extra_flags: str, routed: bool) -> 
 
 def _gateway_process(spec: Spec, name: str, module: str, flags: tuple[str, ...], health_port: int) -> Process:
     readyz = f"http://{spec.node_address(GATEWAY)}:{health_port}/readyz"
-    return Process(name, module, flags, REST, readyz, spec.namespace(GATEWAY) if spec.bridged else "")
+    return Process(name, module, flags, REST, readyz, spec.own_namespace(GATEWAY))
 
 
 def _balancing(spec: Spec, *, routed: bool) -> dict[str, str]:

@@ -25,7 +25,7 @@ def add_to_plan(host_plan: Plan, spec: Spec, home: Home) -> None:
     port = spec.port(API_BALANCER)
     is_worker = "apiserver-0" not in spec.ports
     if is_worker:  # the join's server may be a name, or the only address that leads through a NAT
-        flags = flags_of(servers=urlsplit(spec.settings["joined"]["server"]).netloc, bind_address="127.0.0.1")
+        flags = flags_of(servers=urlsplit(spec.joined.server).netloc, bind_address="127.0.0.1")
     else:
         own_server = f"127.0.0.1:{spec.port('apiserver-0')}"
         flags = flags_of(servers=own_server, bind_address=f"127.0.0.1,{router_address(spec)}")

@@ -81,5 +81,5 @@ def services_of(node: str) -> list[str]:
 def with_nodes(spec: Spec, names: list[str]) -> Spec:
     """Make ``names`` the nodes of ``spec``, and return it."""
     spec.nodes = max((int(name.removeprefix("node-")) for name in names), default=0)
-    spec.settings["removed"] = [name for name in spec.all_node_names if name not in names]
+    spec.config.removed_nodes = [name for name in spec.all_node_names if name not in names]
     return spec

@@ -9,6 +9,7 @@ from minik8s.cluster.planning.parts import REST, Identity, Plan, Process, Reques
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 
 MARKER = "federation"
 USER = "minik8s:federation"
@@ -40,5 +41,5 @@ def add_to_plan(plan: Plan, spec: Spec, home: Home) -> None:
         secure_port=port,
     )
     readyz = f"http://{address}:{port}/readyz"
-    processes = plan.on_demand if spec.host_is_node else plan.processes
+    processes = plan.on_demand if isinstance(spec.role, Joined) else plan.processes
     processes.append(Process("federation", "minik8s.addons.federation", flags, REST, readyz))

@@ -12,7 +12,7 @@ from minik8s.cluster.planning.parts import API, REST, Identity, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
-from minik8s.cluster.state.variants import Joined, Kubeadm
+from minik8s.cluster.state.variants import ExternalStore, HostBridge, Joined, Kubeadm, Rootless
 
 #: The network namespace that stands in for the host.
 HOST = "host"
@@ -49,13 +49,13 @@ def components(spec: Spec, home: Home) -> list[Process]:
     """Plan every component as a process, also those that run in pods."""
     from minik8s.cluster.planning.kubeadm import ordinary_plan
 
-    return (ordinary_plan if spec.has_kubeadm_layout else full_plan)(spec, home).processes
+    return (ordinary_plan if isinstance(spec.layout, Kubeadm) else full_plan)(spec, home).processes
 
 
 def _with_gateway(cluster_plan: Plan, spec: Spec, home: Home) -> Plan:
     """Add the gateway's processes and, without root, the relay to the machine's network."""
     addons.add_to_plan(cluster_plan, spec, home)
-    if spec.rootless:
+    if isinstance(spec.network, Rootless):
         place(cluster_plan, spec, home)
     return cluster_plan
 
@@ -64,7 +64,7 @@ def _process_plan(spec: Spec, home: Home) -> Plan:
     cluster_plan = configured_plan(spec, home)
     if spec.has_load_balancer:
         _add_load_balancer(cluster_plan, spec)
-    if spec.bridged and not spec.rootless:
+    if isinstance(spec.network, HostBridge):
         _confine_api(cluster_plan, spec)
     return cluster_plan
 
@@ -116,7 +116,7 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
     Those that would use the host's network move to the cluster's ``host`` network namespace. The ``published``
     process is added, which relays connections between that namespace and the machine's real network.
     """
-    address = "0.0.0.0" if spec.settings.get("hosts") else "127.0.0.1"
+    address = "0.0.0.0" if spec.config.hosts else "127.0.0.1"
     health = spec.port("published")
     forwards = [
         f"tcp:127.0.0.1:{port}:{spec.node_address('gateway-0')}:{port}"
@@ -144,5 +144,5 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
     readyz = f"http://127.0.0.1:{health}/readyz"
     plan.processes = [process for process in plan.processes if process.name != "published"]
     # The API server reaches an external etcd through this process, so it cannot wait for the API server.
-    tier = API if relayed or spec.has_external_etcd else REST
+    tier = API if relayed or isinstance(spec.store, ExternalStore) else REST
     plan.processes.append(Process("published", "minik8s.proxy.published", flags, tier, readyz))

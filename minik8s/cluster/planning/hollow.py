@@ -36,13 +36,13 @@ def merged(stored: Mapping[str, str], given: Mapping[str, str], nodes: int | Non
 
 def is_tainted(spec: Spec) -> bool:
     """Return whether the hollow nodes have their taint. By default they do if the cluster has real nodes too."""
-    return spec.settings["hollow"].get("taint", "true" if spec.node_names else "false") == "true"
+    return spec.config.hollow.get("taint", "true" if spec.node_names else "false") == "true"
 
 
 def lease_seconds(spec: Spec) -> int:
     """Return the duration of the hollow nodes' Leases. The default is upstream's up to 2,000 nodes, and then grows."""
     default = max(LEASE_SECONDS, _RENEWALS_PER_LEASE * math.ceil(spec.hollow_nodes / _MAX_RENEWALS_PER_SECOND))
-    return int(spec.settings["hollow"].get("node-lease-duration-seconds", default))
+    return int(spec.config.hollow.get("node-lease-duration-seconds", default))
 
 
 def add_processes(plan: Plan, spec: Spec, home: Home) -> None:
@@ -59,7 +59,7 @@ def add_processes(plan: Plan, spec: Spec, home: Home) -> None:
     for name, numbers in spec.hollow_processes.items():
         plan.identities.append(Identity(name, _USER, "hollow-kubelet", spec.api_url()))
         flags = {
-            **spec.settings["hollow"],
+            **spec.config.hollow,
             "nodes": len(numbers),
             "first-node": numbers[0],
             "taint": str(is_tainted(spec)).lower(),

@@ -1,7 +1,7 @@
 """Computes the processes and credentials of a host that joined a cluster with ``mk8s join``.
 
 It runs a kubelet and a proxy in the host's own network namespace, and optionally a control plane. Only its addresses
-(:class:`cluster.state.spec.JoinedSettings`) differ from those of any other host: the cluster's settings apply alike.
+(:class:`cluster.state.variants.Joined`) differ from those of any other host: the cluster's settings apply alike.
 """
 
 from dataclasses import replace
@@ -15,7 +15,7 @@ from minik8s.cluster.planning.plan import add_node, flags_of
 from minik8s.cluster.planning.plan import plan as cluster_plan
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
-from minik8s.cluster.state.variants import AGENT_PORT
+from minik8s.cluster.state.variants import AGENT_PORT, HostBridge
 
 
 class JoinedNodeSpec(Spec):
@@ -23,20 +23,20 @@ class JoinedNodeSpec(Spec):
 
     @property
     def cluster_cidr(self) -> str:
-        return self.settings["joined"]["pods"]
+        return self.joined.cluster_cidr
 
     @property
     def dns_address(self) -> str:
-        return self.settings["joined"]["dns"]
+        return self.joined.dns_address
 
     def node_address(self, node: str) -> str:
-        return (self.role.wireguard or self.settings["joined"])["address"]
+        return self.joined.node_address
 
     def namespace(self, node: str) -> str:
         return ""
 
     def api_url(self, number: int = 0, *, host: str = "") -> str:
-        return self.settings["joined"]["server"]
+        return self.joined.server
 
     def plan(self, home: Home) -> Plan:
         [node] = self.node_names
@@ -59,14 +59,14 @@ class JoinedControlPlaneSpec(JoinedNodeSpec):
 
     @property
     def host_address(self) -> str:
-        return self.settings["joined"]["address"]
+        return self.joined.address
 
     def api_url(self, number: int = 0, *, host: str = "127.0.0.1") -> str:
         return Spec.api_url(self, number, host=host)
 
     def plan(self, home: Home) -> Plan:
         host_plan = cluster_plan(self, home)
-        expose_members(host_plan, self, self.host_address, self.settings["joined"]["members"])
+        expose_members(host_plan, self, self.host_address, self.joined.earlier_members)
         _add_settings_and_agent(host_plan, self, home)
         if API_BALANCER in self.ports:
             addons.add_to_plan(host_plan, Spec.from_dict(self.as_dict()), home)
@@ -75,7 +75,7 @@ class JoinedControlPlaneSpec(JoinedNodeSpec):
 
 
 def is_control_plane(spec: Spec) -> bool:
-    return not spec.is_worker
+    return spec.role.runs_control_plane
 
 
 def local_view(spec: Spec) -> JoinedNodeSpec:
@@ -83,7 +83,7 @@ def local_view(spec: Spec) -> JoinedNodeSpec:
     uses.
     """
     view = JoinedControlPlaneSpec if is_control_plane(spec) else JoinedNodeSpec
-    return view.from_dict(spec.as_dict() | {"bridged": True})
+    return view.from_dict(spec.with_network(HostBridge()).as_dict())
 
 
 def plan(spec: Spec, home: Home) -> Plan:
@@ -126,4 +126,4 @@ def control_ports(node: str) -> dict[str, int]:
 
 def peer_url(spec: Spec) -> str:
     """Return the peer URL of this control plane host's etcd member."""
-    return f"https://{spec.settings['joined']['address']}:{spec.port(f'etcd-{spec.node_names[0]}/peer')}"
+    return f"https://{spec.joined.address}:{spec.port(f'etcd-{spec.node_names[0]}/peer')}"

@@ -7,8 +7,10 @@ from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning._configured import configured_plan
 from minik8s.cluster.planning.parts import Plan, Process, Request
 from minik8s.cluster.planning.upstream import selection
+from minik8s.cluster.state.config import PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 
 API_PORT = 6443
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
@@ -22,23 +24,22 @@ Flags = dict[str, str]
 
 def control_plane(spec: Spec) -> str:
     """Return the node that runs the control plane: the one to which the cluster file gives that role, or the first."""
-    configured = spec.settings.get("nodes", {})
+    configured = spec.config.registrations
     with_role = (name for name, node in configured.items() if CONTROL_PLANE_LABEL in node["labels"])
     return next(with_role, spec.all_node_names[0])
 
 
 def unsupported_features(spec: Spec) -> list[str]:
     """List the features of ``spec`` that this layout does not have."""
-    settings = spec.settings
     upstream_on_nodes = selection.nodes_with(spec, "kubelet") + selection.nodes_with(spec, "proxy")
     features = {
         "--nodes 0": not spec.node_names,
         f"--runtime {spec.runtime}": spec.runtime != "native",
         "more than one control-plane node or API server": spec.apiservers > 1,
-        "hollow nodes": spec.has_hollow_settings,
+        "hollow nodes": spec.config.uses_hollow_nodes,
         "--upstream for a kubelet or a proxy": bool(upstream_on_nodes),
-        "--publish-services": bool(settings.get("publish-services")),
-        "--listen, apiServerAddress or certSANs": bool(settings.get("hosts")),
+        "--publish-services": spec.config.publish_services,
+        "--listen, apiServerAddress or certSANs": bool(spec.config.hosts),
         "networking.ipFamily: dual": spec.dual,
     }
     return [feature for feature, is_requested in features.items() if is_requested]
@@ -46,7 +47,7 @@ def unsupported_features(spec: Spec) -> list[str]:
 
 def file_flags(spec: Spec) -> Iterator[tuple[str, str]]:
     """Yield each component that would run in a pod, with each of its flags that names a file of the machine."""
-    for component, arguments in spec.settings.get("flags", {}).items():
+    for component, arguments in spec.config.flags.items():
         if component in _IN_PODS:
             yield from ((component, flag) for flag in arguments if flag.partition("=/")[0] in flagfiles.PATH_FLAGS)
 
@@ -76,7 +77,7 @@ def plan(spec: Spec, home: Home) -> Plan:
         result.processes.append(
             replace(kubelet, module="minik8s.cluster.providers._kubeadm.kubelet", flags=(kubelet.namespace,))
         )
-        if spec.rootless:  # without subordinate ids, a pod may not change the node's rules
+        if isinstance(spec.network, Rootless):  # without subordinate ids, a pod may not change the node's rules
             proxy = processes[f"proxy-{node}"]
             result.processes.append(replace(proxy, flags=(*proxy.flags, "--cluster-dns=")))
 
@@ -100,12 +101,13 @@ def redirect_clients(cluster_plan: Plan, spec: Spec) -> None:
 
 def ordinary_plan(spec: Spec, home: Home) -> Plan:
     """Plan a cluster with one store member and the standard ports, whose API and store are published."""
-    relay = ["tcp", "127.0.0.1", spec.port("apiserver-0"), control_plane(spec), API_PORT]
-    settings = spec.settings.copy()
-    settings["published"] = [relay, *settings.get("published", [])]
+    node = control_plane(spec)
+    published = [PortMapping("tcp", "127.0.0.1", spec.port("apiserver-0"), node, API_PORT), *spec.config.published]
     if "etcd-0/client" in spec.ports:  # a cluster that an older release started has none
-        settings["published"].append(["tcp", "127.0.0.1", spec.port("etcd-0/client"), control_plane(spec), 2379])
-    inner = replace(spec, etcd=1, settings=settings)
+        published.append(PortMapping("tcp", "127.0.0.1", spec.port("etcd-0/client"), node, 2379))
+    inner = replace(spec, etcd=1)
+    inner.config = spec.config.copy()
+    inner.config.published = published
     inner.ports = inner.preferred_ports() | {"published": spec.port("published")}
     return configured_plan(inner, home)
 

@@ -9,24 +9,26 @@ from pathlib import Path
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster.planning import joined
 from minik8s.cluster.planning.joined import is_control_plane as is_control_plane
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 
 #: Of ``flags``, only those of whole components are the cluster's.
 CLUSTER_SETTINGS = (
-    "flags",
-    "replaced-flags",
-    "hosts",
-    "validity",
-    "snapshots",
-    "proxy",
-    "disabled-addons",
-    "ingress-stand-in",
-    "ingress-trusted-proxies",
-    "publish-services",
-    "fault-injection",
-    "wireguard",
-    "store-elsewhere",
+    ClusterConfig.flags.key,
+    ClusterConfig.replaced_flags.key,
+    ClusterConfig.hosts.key,
+    ClusterConfig.validity.key,
+    ClusterConfig.snapshots.key,
+    ClusterConfig.proxy_mode.key,
+    ClusterConfig.disabled_addons.key,
+    ClusterConfig.ingress_stand_in.key,
+    ClusterConfig.trusted_proxies.key,
+    ClusterConfig.publish_services.key,
+    ClusterConfig.fault_injection.key,
+    ClusterConfig.wireguard.key,
+    ClusterConfig.external_etcd.key,
 )
 
 
@@ -37,7 +39,7 @@ def nodes_kubeconfig(spec: Spec, home: Home) -> Path:
 
 def view(spec: Spec) -> Spec:
     """Return the spec whose ``members``, ``api_url`` and addresses are those of this machine. Never save it."""
-    return joined.local_view(spec) if spec.host_is_node else spec
+    return joined.local_view(spec) if isinstance(spec.role, Joined) else spec
 
 
 def name(spec: Spec) -> str:
@@ -47,7 +49,7 @@ def name(spec: Spec) -> str:
 
 def address(spec: Spec) -> str:
     """Return the IPv4 address at which the other machines reach this one; empty if none is known."""
-    return spec.role.store_address or next(filter(ipv4, spec.settings.get("hosts", ())), "")
+    return spec.role.store_address or next(filter(ipv4, spec.config.hosts), "")
 
 
 def members(spec: Spec) -> list[str]:

@@ -10,8 +10,8 @@ from minik8s.cluster.state.spec import Modes, Settings
 class UpOptions(Modes):
     """The options of ``mk8s up``. None keeps an existing cluster's value, or takes the default.
 
-    - ``settings`` override the stored settings key by key.
-    - ``parent`` is the home of a temporary cluster (:mod:`operations.temporary`), which avoids the standard ports.
+    - ``settings`` override the stored settings key by key. ``config`` is their typed view.
+    - ``parent`` is the home of a temporary cluster (:mod:`lifecycle.temporary`), which avoids the standard ports.
     - ``adopt_running`` adopts running processes of another version, even if their flags differ.
     - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
     - ``kubernetes_version`` adds the control plane of that upstream release to ``upstream``.

@@ -5,13 +5,15 @@ imports light.
 """
 
 import hashlib
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from minik8s.cluster.planning.parts import REST, STORE, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
+from minik8s.cluster.state.config import PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged
 
 MODULES = {
     "etcd": "minik8s.etcd_raft",
@@ -33,31 +35,31 @@ _SIGNING_DURATION = 365 * 86_400
 
 def apply(plan: Plan, spec: Spec, home: Home) -> None:
     """Add the flags, certificates and processes that the cluster's settings call for to its plan."""
-    flags = dict(spec.settings.get("flags", {}))
-    if spec.bridged and spec.iptables and spec.settings.get("proxy") == "nftables":
+    flags = dict(spec.config.flags)
+    if spec.has_kernel_rules and spec.config.proxy_mode == "nftables":
         flags["proxy"] = ["--proxy-mode=nftables", *flags.get("proxy", [])]
-    is_reachable = spec.settings.get("hosts") or spec.admits_machines
+    is_reachable = spec.config.hosts or spec.role.admits_machines
     if is_reachable and any(process.name in spec.api_names for process in plan.processes):
         for module, needed in JOINABLE.items():
             flags[_COMPONENTS[module]] = [*needed, *flags.get(_COMPONENTS[module], [])]
-        hosts = dict.fromkeys(filter(None, (*spec.settings.get("hosts", ()), spec.settings.get("store"))))
+        hosts = dict.fromkeys(filter(None, (*spec.config.hosts, spec.config.store_address)))
         flags["apiserver"] += _external_serving_flags(plan, list(hosts), home)
         if spec.validity > _SIGNING_DURATION:  # for the workers' certificates
             flags["controllers"].insert(0, f"--cluster-signing-duration={spec.validity:.0f}s")
     for number, process in enumerate(plan.processes):
         configured = (*flags.get(_COMPONENTS.get(process.module, ""), []), *flags.get(process.name, []))
         plan.processes[number] = replace(process, flags=with_defaults(configured, process.flags, spec))
-    if published := spec.settings.get("published"):
+    if published := spec.config.published:
         plan.processes.append(_publisher(spec, published))
-    if spec.settings.get("machines"):
+    if spec.config.machines:
         plan.processes.append(agent_process(home, spec.port("keeper")))
-    if address := spec.settings.get("store"):
+    if address := spec.config.store_address:
         expose_members(plan, spec, address)
 
 
 def with_defaults(flags: tuple[str, ...], defaults: tuple[str, ...], spec: Spec) -> tuple[str, ...]:
     """Put ``defaults`` before ``flags``, except those that the setting ``replaced-flags`` has them replace."""
-    prefixes = [f"--{name}=" for name in spec.settings.get("replaced-flags", ())]
+    prefixes = [f"--{name}=" for name in spec.config.replaced_flags]
     replaced = tuple(prefix for prefix in prefixes if any(flag.startswith(prefix) for flag in flags))
     return (*(flag for flag in defaults if not flag.startswith(replaced)), *flags)
 
@@ -113,11 +115,11 @@ def _external_serving_flags(plan: Plan, hosts: list[str], home: Home) -> list[st
     return ["--bind-address=0.0.0.0", *files]
 
 
-def _publisher(spec: Spec, published: list[list[Any]]) -> Process:
+def _publisher(spec: Spec, published: Sequence[PortMapping]) -> Process:
     """Return the process that forwards all published host ports to nodes."""
     forwards = []
     for protocol, address, port, node, target in published:
-        if spec.bridged or port != target:  # otherwise the node's port already is the host's
+        if isinstance(spec.network, Bridged) or port != target:  # otherwise the node's port already is the host's
             backends = [f"{spec.node_address(node)}:{target}", *_ingress(spec, protocol, target)]
             forwards.append(f"{protocol}:{address}:{port}:{'|'.join(backends)}")
     health_port = spec.port("published")

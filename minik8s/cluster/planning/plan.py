@@ -6,6 +6,7 @@ Each process could also be started by hand with its ``Process.command``.
 from minik8s.cluster.planning.parts import API, REST, STORE, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, LOAD_BALANCER, Spec
+from minik8s.cluster.state.variants import Bridged
 
 _NODE_PORTS = range(30000, 32768)
 
@@ -66,7 +67,7 @@ def _add_member(result: Plan, spec: Spec, home: Home, member: str) -> None:
         peer_trusted_ca_file=pki / "ca.crt",
         peer_client_cert_auth="true",
     )
-    if spec.has_hollow_settings:  # 150,000 pods and their recent versions exceed the default of 2 GiB
+    if spec.config.uses_hollow_nodes:  # 150,000 pods and their recent versions exceed the default of 2 GiB
         flags += flags_of(quota_backend_bytes=8 << 30)
     readyz = url(member, "metrics", "http") + "/readyz"
     result.processes.append(Process(member, "minik8s.etcd_raft", flags, STORE, readyz))
@@ -89,7 +90,7 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
     }
     flags = flags_of(
         **etcd_flags,
-        bind_address="0.0.0.0" if spec.bridged else "127.0.0.1",
+        bind_address=spec.network.bind_address,
         secure_port=spec.api_port_of(name),
         advertise_address=spec.host_address,
         tls_cert_file=pki / "apiserver.crt",
@@ -119,7 +120,7 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
         flags += flags_of(enable_resource_metrics="false")
     if not spec.has_addon("dashboard"):
         flags += flags_of(enable_dashboard="false")
-    if spec.settings.get("fault-injection"):
+    if spec.config.fault_injection:
         flags += flags_of(enable_fault_injection="true")
     if "," in str(etcd_flags["etcd_servers"]):
         flags += flags_of(etcd_cluster_id_file=pki / "etcd-cluster-id")
@@ -191,11 +192,12 @@ def _add_containerd(result: Plan, spec: Spec, home: Home) -> None:
 
 def _node_port_addresses(spec: Spec, node_address: str) -> str:
     """Return the addresses on which a proxy in userspace mode opens NodePorts."""
-    if spec.bridged:  # not the wildcard address, which would collide with a Service whose port equals its nodePort
+    if isinstance(spec.network, Bridged):
+        # Not the wildcard address, which would collide with a Service whose port equals its nodePort.
         return f"{node_address},127.0.0.1"
     # The node has the machine's network, where nothing relays a port that the user published under its own number.
-    mappings = spec.settings.get("published", ())
-    published = [address for _, address, port, _, target in mappings if port == target and port in _NODE_PORTS]
+    unchanged = [mapping for mapping in spec.config.published if mapping.port == mapping.node_port]
+    published = [mapping.address for mapping in unchanged if mapping.port in _NODE_PORTS]
     return "0.0.0.0" if "0.0.0.0" in published else ",".join(dict.fromkeys([node_address, *published]))
 
 
@@ -203,7 +205,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
     """Add one node's kubelet and proxy, with their credentials, to the plan."""
     address = spec.node_address(node)
     addresses = (address, spec.node_address6(node)) if spec.dual else (address,)
-    namespace = spec.namespace(node) if spec.bridged else ""
+    namespace = spec.own_namespace(node)
     server = spec.api_url(host=spec.host_address)
     result.certificates += [
         Request(f"kubelet-{node}", f"system:node:{node}", organizations=("system:nodes",), client=True),
@@ -238,7 +240,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
     )
     if spec.has_own_cni:
         kubelet_flags += flags_of(disable_default_cni="true")
-    has_kernel_rules = spec.bridged and spec.iptables  # then the node has its own network, and Services bind no ports
+    has_kernel_rules = spec.has_kernel_rules  # then Services bind no ports
     proxy_flags = flags_of(
         kubeconfig=home.kubeconfigs / f"proxy-{node}",
         hostname_override=node,

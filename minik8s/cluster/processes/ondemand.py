@@ -24,6 +24,7 @@ from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
+from minik8s.cluster.state.variants import Origin
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.net.httprequest import encode_head
@@ -176,7 +177,7 @@ class OnDemandStarter:
             if process.name not in self._unused and pidfile.running(home, process.name):
                 self._requested.add(process.name)
         processes = planned.processes + [process for process in planned.on_demand if process.name in self._requested]
-        if not spec.settings.get("hosts") and not spec.is_origin:  # no other control plane can join
+        if not spec.config.hosts and not isinstance(spec.role, Origin):  # no other control plane can join
             processes = [as_sole_candidate(process) for process in processes]
         has_other_servers = API_BALANCER in spec.ports  # then nothing waits for this machine's
         return processes, lambda: has_other_servers or any(self._api_ready(port) for port in ports)

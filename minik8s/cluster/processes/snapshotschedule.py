@@ -14,6 +14,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import boot
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose, OwnStore
 
 _INTERVAL = 12 * 3600.0
 _KEEP = 5
@@ -23,15 +24,17 @@ _NAME = re.compile(r"scheduled-(\d+)-\d{8}T\d{4}Z")
 
 
 def interval(spec: Spec) -> float:
-    return spec.settings.get("snapshots", {}).get("interval", _INTERVAL)
+    return spec.config.snapshots.get("interval", _INTERVAL)
 
 
 def retention(spec: Spec, home: Home) -> int:
     """Return how many scheduled snapshots this machine keeps; 0 if it takes none."""
-    configured = spec.settings.get("snapshots", {})
-    has_store = not (spec.is_worker or spec.has_external_etcd or spec.uses_compose)
-    is_wanted = configured or spec.settings.get("hosts") or spec.admits_machines or boot.unit(home).exists()
-    return int(configured.get("keep", _KEEP)) if has_store and is_wanted else 0
+    configured = spec.config.snapshots
+    has_store = spec.role.runs_control_plane and isinstance(spec.store, OwnStore)
+    if not has_store or isinstance(spec.layout, Compose):
+        return 0
+    is_wanted = configured or spec.config.hosts or spec.role.admits_machines or boot.unit(home).exists()
+    return int(configured.get("keep", _KEEP)) if is_wanted else 0
 
 
 def taken(home: Home) -> dict[int, Path]:

@@ -127,6 +127,11 @@ class ClusterConfig(View):
         """Whether hollow nodes are configured, even if only with their defaults."""
         return ClusterConfig.hollow in self
 
+    @property
+    def was_synced(self) -> bool:
+        """Whether this machine has ever agreed with the settings in the cluster's store."""
+        return ClusterConfig.synced in self
+
     # -- all settings at once, to merge, compare and send them --
 
     def __contains__(self, setting: Setting[Any]) -> bool:
@@ -141,6 +146,9 @@ class ClusterConfig(View):
     def __or__(self, other: "ClusterConfig") -> "ClusterConfig":
         """Return a new configuration, in which each setting of ``other`` replaces this one's."""
         return ClusterConfig(self.as_stored() | other.as_stored())
+
+    def copy(self) -> "ClusterConfig":
+        return ClusterConfig(self.as_stored().copy())
 
     def keys(self) -> set[str]:
         """Return the keys of the settings that are present."""

@@ -5,7 +5,7 @@ Addresses, flags and process names are all derived from it. A ``Home`` is the cl
 
 import contextlib
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import asdict, dataclass, field, fields, replace
 from ipaddress import IPv4Network
 from typing import Any, Self
 
@@ -214,6 +214,12 @@ class Spec(Modes):
     def with_config(self, config: ClusterConfig, **values: Any) -> Self:
         """Return a copy with another configuration. ``values`` are further fields to change."""
         return self.from_dict(self.as_dict() | values | {"settings": config.as_stored()})
+
+    def with_network(self, network: variants.Network) -> Self:
+        """Return a copy that has the addresses of another network."""
+        spec = replace(self)
+        spec.network = network
+        return spec
 
     @classmethod
     def load(cls, home: Home) -> "Spec":
@@ -467,6 +473,10 @@ class Spec(Modes):
         It starts with the bridge's name, because clusters in different MK8S_HOMEs may have the same name.
         """
         return f"{self.bridge}-{self.name}-{node}"
+
+    def own_namespace(self, node: str) -> str:
+        """Return the network namespace in which a node's processes run; empty if it is the machine's."""
+        return self.namespace(node) if self.bridged else ""
 
     def link(self, node: str) -> str:
         """Return the name of the host's end of a node's veth pair, within the kernel's 15 characters."""

@@ -94,6 +94,15 @@ class Joined(View):
     def peer_host(self) -> str:
         return self.store_address
 
+    @property
+    def tunnel(self) -> WireGuardSettings:
+        """The WireGuard settings, for code that runs only if there are some."""
+        return self.settings["wireguard"]
+
+    @property
+    def node_address(self) -> str:
+        return self.wireguard["address"] if self.wireguard else self.address
+
     def part_from_others(self, *, keeps_address: bool) -> None:
         del self.joined_through
         self.votes = True
@@ -280,3 +289,10 @@ def network_of(settings: Settings, *, bridged: bool, rootless: bool) -> Network:
     if "joined" in settings:
         return MachineNetwork()
     return ComposeNetwork() if "compose" in settings else SharedNetwork()
+
+
+def best_network(*, has_namespaces: bool, has_root: bool) -> Network:
+    """Return the network of a cluster that this user creates on this machine."""
+    if not has_namespaces:
+        return SharedNetwork()
+    return HostBridge() if has_root else Rootless()

@@ -11,7 +11,6 @@ While the machine that created the cluster is off or gone, one joined control pl
 namespace with the same addresses, at the end of a veth pair (:mod:`cluster.machines.hostnetwork`).
 """
 
-from dataclasses import replace
 from ipaddress import ip_address, ip_interface, ip_network
 from pathlib import Path
 
@@ -27,6 +26,7 @@ from minik8s.cluster.planning.addons import (
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import HostBridge, Joined, Rootless
 
 #: Watch path -> the process to start when it reports an object.
 TRIGGERS = {
@@ -51,18 +51,18 @@ def ingress_url(spec: Spec, home: Home) -> str:
     if not pidfile.running(home, "ingress"):
         return ""
     port = spec.ports.get("ingress/http", 80)
-    host = address(spec) if spec.host_is_node else spec.reached_at(GATEWAY)
+    host = address(spec) if isinstance(spec.role, Joined) else spec.reached_at(GATEWAY)
     return f"http://{host}/" if port == 80 else f"http://{host}:{port}/"
 
 
 def address(spec: Spec) -> str:
     """Return the ingress controller's address in a cluster of several machines."""
-    return replace(spec, bridged=True).node_address(GATEWAY)
+    return spec.with_network(HostBridge()).node_address(GATEWAY)
 
 
 def networks(spec: Spec) -> list[str]:
     """Return the networks that move with the gateway: its own address, and the pools of load balancers and Gateways."""
-    bridged = replace(spec, bridged=True)
+    bridged = spec.with_network(HostBridge())
     return [f"{address(spec)}/32", pool(bridged, LOAD_BALANCER_POOL), pool(bridged, GATEWAY_POOL)]
 
 
@@ -115,12 +115,13 @@ def hold(spec: Spec) -> None:
 
 def ensure(spec: Spec) -> None:
     """Create the gateway's network namespace and routes, if missing."""
-    if spec.rootless:
-        from minik8s.cluster.host.networking import rootless
+    match spec.network:
+        case HostBridge():
+            _ensure(spec)
+        case Rootless():
+            from minik8s.cluster.host.networking import rootless
 
-        rootless.in_host(lambda: _ensure(spec))
-    elif spec.bridged:
-        _ensure(spec)
+            rootless.in_host(lambda: _ensure(spec))
 
 
 def _ensure(spec: Spec) -> None:
@@ -131,7 +132,7 @@ def _ensure(spec: Spec) -> None:
     network.ensure_nodes(spec, [GATEWAY])
     sysctls = dict(_ROUTER)
     balancers = []
-    if not spec.rootless:  # otherwise the addresses of LoadBalancer Services are on the machine's loopback interface
+    if isinstance(spec.network, HostBridge):  # otherwise LoadBalancer Services are on the machine's loopback interface
         balancers.append(ip_network(pool(spec, LOAD_BALANCER_POOL)))
         if spec.dual:
             balancers.append(ip_network(pool6(spec)))

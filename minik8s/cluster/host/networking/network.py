@@ -22,6 +22,7 @@ from minik8s.cluster.host import filesystem
 from minik8s.cluster.host.networking import edge, firewall, ipv6, packetfilter
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
+from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin
 from minik8s.componentbase.host import programs, system
 from minik8s.componentbase.linux import netns, nftables, xtables
 from minik8s.componentbase.linux.nftables import Nftables
@@ -176,7 +177,7 @@ def diversion(spec: Spec, address: str) -> str:
 
 def can_renumber(spec: Spec) -> bool:
     """Return whether the cluster can move to another subnet while it is stopped."""
-    return bool(spec.members) and spec.bridged and not spec.rootless and not spec.is_origin
+    return bool(spec.members) and isinstance(spec.network, HostBridge) and not isinstance(spec.role, Origin)
 
 
 def restart_command(spec: Spec) -> str:
@@ -189,14 +190,14 @@ def recover_subnets(spec: Spec) -> None:
         bridge = index_of(netlink, spec.bridge)
         for route in netlink.routes():
             if route.index == bridge and route.gateway is None:
-                spec.settings["subnet"] = str(ip_network((route.network.network_address, 16), strict=False))
+                spec.config.subnet = str(ip_network((route.network.network_address, 16), strict=False))
         routes = netlink.routes(all_kinds=True)
         to_nodes = [route.network for route in routes if route.index == bridge]
         for route in routes:
             is_other_range = route.protocol == edge.PROTOCOL and str(route.network) != spec.subnet
             if is_other_range and any(map(route.network.overlaps, to_nodes)):
-                spec.settings["pod-subnet"] = str(route.network)
-        spec.settings["dual"] = any(str(route.network) == spec.node_network6 for route in netlink.routes(6))
+                spec.config.pod_subnet = str(route.network)
+        spec.config.dual = any(str(route.network) == spec.node_network6 for route in netlink.routes(6))
 
 
 def is_taken(spec: Spec, owner: str) -> bool:
@@ -253,7 +254,7 @@ def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
     The error blames the routes or the firewall only on evidence. ``tables`` names the nftables tables suspected of
     blocking the connection; None looks them up.
     """
-    if not spec.bridged or spec.rootless or not spec.node_names:
+    if not isinstance(spec.network, HostBridge) or not spec.node_names:
         return ""
     with configuring() as netlink:
         bridge = netlink.link(spec.bridge)
@@ -269,7 +270,7 @@ def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
 
 def outbound_problem(spec: Spec) -> str:
     """Say what the host has lost since ``up`` of what it needs to forward the cluster's traffic; empty if nothing."""
-    if not spec.bridged or spec.rootless or spec.uses_compose or not spec.node_names or not has_root():
+    if not isinstance(spec.network, HostBridge) or not spec.node_names or not has_root():
         return ""
     if Path("/proc/sys/net/ipv4/ip_forward").read_text().strip() == "0":
         cause = "net.ipv4.ip_forward has been set to 0"
@@ -312,7 +313,7 @@ def _has_masquerading(spec: Spec) -> bool:
 def _routing_remedy(spec: Spec) -> str:
     """Return the command that leaves a VPN's network, or else one that exempts the cluster from the VPN's rules."""
     routes = [(route, link) for route, link in foreign_routes("") if not is_cluster_link(link)]
-    if can_renumber(spec) and not spec.has_custom_subnet and clash(spec.subnet, routes):
+    if can_renumber(spec) and not spec.config.subnet and clash(spec.subnet, routes):
         return restart_command(spec)
     return " && ".join(f"sudo ip -{ip_network(cidr).version} rule add to {cidr} lookup main" for cidr in _subnets(spec))
 
@@ -500,7 +501,7 @@ def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None =
         # The link first: a namespace lives on while a process (a container that would not die) is still in it.
         netlink.delete_link(spec.link(node))
         netns.delete(NETNS / spec.namespace(node))
-        if spec.has_kubeadm_layout:
+        if isinstance(spec.layout, Kubeadm):
             filesystem.remove(spec.namespace(node))
 
 

@@ -7,6 +7,7 @@ from minik8s.apimachinery.addresses import address
 from minik8s.cluster.host.networking import ipv6, network
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.rtnetlink import LOCAL, UNICAST, Route
@@ -89,11 +90,11 @@ def _ranges(spec: Spec) -> list[tuple[str, str, str]]:
     recreate = "; to avoid that, create a cluster with"
     services = f"{recreate} another --service-cidr"
     ranges = [("the Service range", spec.service_cidr_of(version), services) for version in spec.families]
-    if spec.has_custom_pod_subnet:
+    if spec.config.pod_subnet:
         ranges.append(("the pod range", spec.cluster_cidr, f"{recreate} another networking.podSubnet"))
-    elif spec.uses_compose:
+    elif isinstance(spec.layout, Compose):
         ranges.append(("the pod range", spec.cluster_cidr, ""))
-    if spec.bridged or spec.host_is_node:
+    if spec.network.has_pod_network:
         restart = f"; fix: {network.restart_command(spec)}" if network.can_renumber(spec) else ""
         ranges.append(("the subnet", spec.subnet, restart))
     if spec.dual:

@@ -7,6 +7,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import HostBridge
 
 
 def check_free(spec: Spec, owner: str) -> None:
@@ -17,7 +18,7 @@ def check_free(spec: Spec, owner: str) -> None:
     pods = spec.cluster_cidr
     if ip_network(pods).overlaps(ip_network(spec.subnet)):
         raise ClusterError(f"networking.podSubnet {pods} overlaps {spec.subnet}, which has the nodes: choose another")
-    if spec.rootless or not spec.bridged:
+    if not isinstance(spec.network, HostBridge):
         return
     for home, other in _running_clusters(owner):
         if any(ip_network(pods).overlaps(ip_network(used)) for used in other.networks):

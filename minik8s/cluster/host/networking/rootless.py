@@ -34,6 +34,7 @@ from minik8s.cluster.planning.fullplan import EGRESS_PORT, HOST_PATH
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Kubeadm
 from minik8s.componentbase.linux import netns, syscalls
 from minik8s.componentbase.linux import nftables as nft
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
@@ -414,7 +415,7 @@ def share_loopback(spec: Spec) -> None:
     (a webhook under development), except on its own ports.
     """
     ports = sorted({*spec.ports.values(), EGRESS_PORT})
-    if spec.has_kubeadm_layout:  # the API server is on a node, and its port is published on the machine
+    if isinstance(spec.layout, Kubeadm):  # the API server is on a node, with its port published on the machine
         ports.remove(spec.port("apiserver-0"))
     if not spec.iptables:
         with network.configuring():

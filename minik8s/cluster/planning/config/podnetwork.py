@@ -5,6 +5,7 @@ from ipaddress import ip_network
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.spec import KIND_POD_CIDR, Settings, Spec
 
 _NODE_PREFIX = 24
@@ -27,15 +28,17 @@ def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) 
     if not pod_range:
         return {}
     _check_size(pod_range, config)
+    result = ClusterConfig()
+    result.pod_subnet = pod_range
     if networking.disableDefaultCNI:
-        return {"pod-subnet": pod_range, "own-cni": True}
-    return {"pod-subnet": pod_range}
+        result.own_cni = True
+    return result.as_stored()
 
 
 def service_cidr(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> str | None:
     """Return the Service ranges to ask for. Earlier releases ignored the field, so their clusters get only a note."""
     ranges = config.networking.serviceSubnet
-    if ranges and stored and not stored.has_service_subnet:
+    if ranges and stored and not stored.config.service_subnet:
         if not set(ranges.split(",")) <= set(stored.service_cidrs.split(",")):
             note(f"networking.serviceSubnet has no effect: this cluster was created with {stored.service_cidrs}")
         return None

@@ -11,6 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import flagfiles, listen
 from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.planning.upstream import selection
+from minik8s.cluster.state.config import ClusterConfig, PortMapping
 from minik8s.cluster.state.spec import Settings
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
@@ -30,7 +31,7 @@ _RESERVED_FLAGS = re.compile(
 
 
 def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
-    """Convert a configuration to ``Spec.settings``. Relative paths are resolved against ``folder``."""
+    """Convert a configuration to the stored settings. Relative paths are resolved against ``folder``."""
     nodes = [Node()] if config.nodes is None else config.nodes
     names = list(node_names(nodes, cluster))
     if duplicates := sorted({name for name in names if names.count(name) > 1}):
@@ -52,22 +53,22 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
         flags[f"kubelet-{name}"] = node_flags + _flags(node.flags.get("kubelet", {}), folder)
         flags[f"proxy-{name}"] = _flags(node.flags.get("proxy", {}), folder)
 
-    return {
-        "names": names,
-        "nodes": registrations,
-        "flags": {name: arguments for name, arguments in flags.items() if arguments},
-        "replaced-flags": _replaced_flags(config),
-        "published": _published(nodes, names),
-        "proxy": "nftables" if config.networking.kubeProxyMode == "nftables" else "iptables",
-        "hosts": listen.names(_hosts(config)),
-        "validity": config.certificateValidityPeriod,
-        "snapshots": config.snapshots.model_dump(exclude_unset=True),
-        "dual": config.networking.ipFamily == "dual",
-        "ingress-stand-in": config.ingress.standIn,
-        "ingress-trusted-proxies": config.ingress.trustedProxies,
-        "disabled-addons": [name for name, is_on in config.addons if not is_on],
-        "upstream": _upstream(config, dict(zip(names, nodes, strict=True)), folder),
-    }
+    result = ClusterConfig()
+    result.node_names = names
+    result.registrations = registrations
+    result.flags = {name: arguments for name, arguments in flags.items() if arguments}
+    result.replaced_flags = _replaced_flags(config)
+    result.published = _published(nodes, names)
+    result.proxy_mode = "nftables" if config.networking.kubeProxyMode == "nftables" else "iptables"
+    result.hosts = listen.names(_hosts(config))
+    result.validity = config.certificateValidityPeriod
+    result.snapshots = config.snapshots.model_dump(exclude_unset=True)
+    result.dual = config.networking.ipFamily == "dual"
+    result.ingress_stand_in = config.ingress.standIn
+    result.trusted_proxies = config.ingress.trustedProxies
+    result.disabled_addons = [name for name, is_on in config.addons if not is_on]
+    result.upstream = _upstream(config, dict(zip(names, nodes, strict=True)), folder)
+    return result.as_stored()
 
 
 def _replaced_flags(config: Cluster) -> list[str]:
@@ -222,8 +223,8 @@ def _flags(values: dict[str, str], folder: Path) -> list[str]:
     return arguments
 
 
-def _published(nodes: list[Node], names: list[str]) -> list[list[Any]]:
-    """Return each port mapping as ``[protocol, host address, host port, node, node port]``; -1 is a free port."""
+def _published(nodes: list[Node], names: list[str]) -> list[PortMapping]:
+    """Return the nodes' port mappings. Raises ClusterError if two have the same host port."""
     mappings = []
     taken: dict[tuple[str, int], set[str]] = {}
     for name, node in zip(names, nodes, strict=True):
@@ -234,7 +235,7 @@ def _published(nodes: list[Node], names: list[str]) -> list[list[Any]]:
             if port.hostPort > 0 and overlaps:
                 raise ClusterError(f"host port {port.hostPort} is mapped twice: give each a listenAddress of its own")
             others.add(address)
-            mappings.append([port.protocol.lower(), address, port.hostPort, name, port.containerPort])
+            mappings.append(PortMapping(port.protocol.lower(), address, port.hostPort, name, port.containerPort))
     return mappings
 
 

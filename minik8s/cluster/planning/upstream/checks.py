@@ -13,6 +13,7 @@ from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import HostBridge
 from minik8s.componentbase.host import programs
 
 _TIMEOUT = 120.0
@@ -70,11 +71,11 @@ def _file_problem(program: str) -> str:
 
 def _cluster_problem(spec: Spec, home: Home, name: str) -> str:
     component, _, node = name.partition("-")
-    if component == "apiserver" and spec.settings.get("fault-injection"):
+    if component == "apiserver" and spec.config.fault_injection:
         return "fault injection is a part of minik8s's API server"
     if component not in ("kubelet", "proxy"):
         return ""
-    if spec.rootless or not spec.bridged:
+    if not isinstance(spec.network, HostBridge):
         return "it needs root, and nodes with network namespaces of their own"
     if not spec.iptables:
         return "iptables is missing (Debian package iptables)"

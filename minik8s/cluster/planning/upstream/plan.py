@@ -11,6 +11,7 @@ from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged
 
 #: The flags that the plan gives our components, and that upstream's lack.
 _ONLY_OURS = {
@@ -57,7 +58,7 @@ def _replacements(ours: Process, program: str, spec: Spec, home: Home) -> list[P
     """Return the processes that take the place of one of ours: upstream's binary, and those that complete it."""
     component, _, node = ours.name.partition("-")
     upstream = replace(ours, module="", program=program, flags=_without(ours.flags, *_ONLY_OURS.get(component, ())))
-    configured = spec.settings.get("flags", {})
+    configured = spec.config.flags
     defaults = (*configured.get("upstream", ()), *configured.get(f"upstream-{component}", ()))
     defaults += _api_server_flags(spec) if component == "apiserver" else ()
     upstream = replace(upstream, flags=overrides.with_defaults(upstream.flags, defaults, spec))
@@ -71,7 +72,7 @@ def _replacements(ours: Process, program: str, spec: Spec, home: Home) -> list[P
         # At its default of 20 requests a second, it takes seconds to start its controllers and assign podCIDRs.
         flags += flags_of(kube_api_qps=1000, kube_api_burst=1000)
         provisioner = _provisioner(spec, home)
-        if spec.settings.get("hollow"):
+        if spec.config.hollow:
             # Upstream's node IPAM exits on a podCIDR outside the cluster's range, which every hollow node has.
             flags += flags_of(controllers=f"*,-{_NODE_IPAM}")
             provisioner = _with_node_ipam(provisioner, ours)
@@ -114,7 +115,7 @@ def _api_server_flags(spec: Spec) -> tuple[str, ...]:
         storage_media_type="application/json",  # as ours writes, so that ours can take over again
     )
     # Endpoints cannot have a loopback address.
-    return flags if spec.bridged else flags + flags_of(endpoint_reconciler_type="none")
+    return flags if isinstance(spec.network, Bridged) else flags + flags_of(endpoint_reconciler_type="none")
 
 
 def _external_ip_flags(process: Process) -> tuple[str, ...]:

@@ -58,7 +58,7 @@ def replaceable(spec: Spec) -> list[str]:
 
 def program_of(spec: Spec, process: str) -> str:
     """Return the upstream binary that a process runs; empty if it is ours."""
-    chosen = spec.settings.get("upstream", {})
+    chosen = spec.config.upstream
     return chosen.get(process, chosen.get(component_of(process), ""))
 
 

@@ -7,7 +7,7 @@ from minik8s.learn.lab import Lab
 def check_balancing(lab: Lab) -> None:
     """Requests to the Service backend reach both of its pods."""
     spec = Spec.load(lab.home)
-    lab.require(spec.bridged and spec.iptables, "This machine cannot give the nodes iptables rules. See: mk8s doctor")
+    lab.require(spec.has_kernel_rules, "This machine cannot give the nodes iptables rules. See: mk8s doctor")
     lab.ready_pods("deployment/backend")
     answering = set()
 
