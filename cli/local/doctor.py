@@ -15,7 +15,9 @@ from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import firewall, network, rootless
 from minik8s.cluster.operations.health import lockouts
 from minik8s.cluster.operations.health.status import network_overlaps, status, status_of
-from minik8s.cluster.operations.lifecycle import orphans, up
+from minik8s.cluster.operations.lifecycle import orphans
+from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
@@ -74,7 +76,7 @@ def main(argv: list[str]) -> int:
     has_chosen_runtime = options.runtime or options.container_runtime_endpoint
     fatal_checks = {name for name, finding in results if finding and finding.fatal}
     can_fall_back = not has_chosen_runtime and fatal_checks <= {"user namespaces"}
-    if can_fall_back and up.needs_compose(up.UpOptions()):
+    if can_fall_back and placement.needs_compose(UpOptions()):
         print("\nmk8s up will run the cluster in Docker here; the checks above are for a native cluster")
         return int(has_broken_cluster or options.strict)
     fatal = bool(fatal_checks)

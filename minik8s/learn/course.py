@@ -24,6 +24,7 @@ from minik8s.cluster.operations.health import stalecode
 from minik8s.cluster.operations.lifecycle import up
 from minik8s.cluster.operations.lifecycle.down import take_down
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import placement
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.cluster.state.home import Home, flock
@@ -243,7 +244,7 @@ class Course:
     @property
     def runs_natively(self) -> bool:
         """Whether a cluster with pods can run directly on this machine, and so from any copy of the package."""
-        return system.LINUX and not up.needs_compose(up.UpOptions(self.home.name))
+        return system.LINUX and not placement.needs_compose(up.UpOptions(self.home.name))
 
     @property
     def lacks_pod_network(self) -> bool:
@@ -284,7 +285,7 @@ class Course:
         if not self.home.exists():
             options.nodes = 2
             options.etcd = 3
-        if not options.provider and not self.home.exists() and up.needs_compose(options):
+        if not options.provider and not self.home.exists() and placement.needs_compose(options):
             options.provider = "compose"
         options.parent = self._state
         up.up(options, progress)

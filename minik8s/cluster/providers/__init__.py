@@ -5,7 +5,8 @@
 - :mod:`.compose`: every component is a service of ``docker-compose.yml``
 
 Each has a ``provider`` and a ``provision`` module. The modules beside them are shared.
-:func:`.registry.provider_of` chooses by the spec's layout.
+:func:`.registry.provider_of` chooses by the spec's layout, and :mod:`.placement` for a cluster that has none yet.
+:mod:`.orchestration` has the interfaces that only Compose implements.
 
 Running clusters start ``_kubeadm``'s programs and :mod:`._probe` by name, so those names must stay.
 """

@@ -7,10 +7,10 @@ until they have had their effect, and raise ClusterError with what the user can 
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.options import UpOptions
@@ -23,6 +23,7 @@ from minik8s.cluster.state.spec import Spec
 if TYPE_CHECKING:
     from minik8s.cluster.deadline import Deadline
     from minik8s.cluster.host.hostchecks import Finding
+    from minik8s.cluster.providers.orchestration import Edits
     from minik8s.kubeclient import Client
 
 _T = TypeVar("_T")
@@ -120,6 +121,16 @@ class Handle(ABC):
         return self.home.own_kubeconfig
 
     @property
+    def user_kubeconfig(self) -> Path:
+        """The kubeconfig that is meant for the user's tools."""
+        return self.home.kubeconfig
+
+    @property
+    def cluster_flag(self) -> str:
+        """The end of an advised kubectl command, which keeps that from going wherever KUBECONFIG points."""
+        return f" --cluster-name {self.home.name}"
+
+    @property
     def start_command(self) -> str:
         return f"mk8s up --name {self.home.name}"
 
@@ -171,6 +182,17 @@ class Lifecycle(Handle):
 
     def distribute_credentials(self) -> None:
         """Copy renewed certificates to the components that cannot read them in ``home``."""
+
+    def edits(self, facts: dict[str, Any], progress: Progress) -> "Edits | None":
+        """Return the edits of an orchestrator's files; None without one. ``facts`` outlive an interrupted attempt."""
+        return None
+
+    def write_flags(self) -> ExitStack:
+        """Write the spec's flags into those files. Closing the result takes that back."""
+        return ExitStack()
+
+    def install(self, progress: Progress) -> None:
+        """Give an orchestrator this version's image and files. Running containers keep theirs."""
 
     @abstractmethod
     def upgrade(self, progress: Progress, timeout: float) -> None:
@@ -236,6 +258,9 @@ class Nodes(Handle):
     def remove_node(self, node: str) -> None:
         """Remove a drained node's components, pods, network, files and credentials."""
 
+    def require_node_files(self) -> None:
+        """Raise ClusterError unless files can be copied to where one node's hostPath volumes find them."""
+
     @abstractmethod
     def enter(self, node: str, command: list[str]) -> int:
         """Run a command, by default a shell, on a node with our streams. Return its exit code, or become it."""
@@ -300,6 +325,10 @@ class Data(Handle):
         """
         return None
 
+    def take_file(self, path: Path, target: Path) -> bool:
+        """Move a file of ``home`` from beside the data to ``target``. Return whether there was one to fetch."""
+        return False
+
     @abstractmethod
     def members(self) -> dict[str, Member]:
         """Return the store's members by component; none for an external etcd. They are valid only beside the data."""
@@ -324,6 +353,12 @@ class Advice(Handle):
     def flag_advice(self, component: str) -> str:
         """Say where the user corrects a component's flags."""
         return f"if a flag is wrong, correct it in the cluster's file, and run: {self.start_command} --config FILE"
+
+    def network_overlaps(self) -> list[str]:
+        """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
+        from minik8s.cluster.host.networking import overlaps
+
+        return overlaps.problems(self.spec)
 
     def disk_problem(self) -> str:
         """Return a sentence that names the disk and the remedy if the cluster's data have no room, else ""."""

@@ -3,7 +3,6 @@
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers._supervisor.provider import SupervisedProvider
 from minik8s.cluster.providers.interface import Member, Provider
-from minik8s.cluster.state import inventory, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose, Kubeadm
@@ -13,7 +12,7 @@ def provider_of(home: Home) -> Provider:
     """Return the provider of a cluster, running or not. Raises ClusterError if there is no such cluster."""
     if home.exists():
         return provider_for(home, Spec.load(home))
-    if not clone_of(home):
+    if not home.clone:
         raise ClusterError(
             f"there is no cluster {home.name} in {home.path.parent}; make it with: mk8s up --name {home.name}"
         )
@@ -24,7 +23,7 @@ def provider_of(home: Home) -> Provider:
 
 def provider_of_remains(home: Home) -> Provider:
     """Like :func:`provider_of`, also for processes that have lost their ``cluster.json`` but have pid files."""
-    is_known = home.exists() or clone_of(home)
+    is_known = home.exists() or home.clone
     return provider_of(home) if is_known else SupervisedProvider(home, Spec(home.name, bridged=False))
 
 
@@ -44,12 +43,6 @@ def provider_for(home: Home, spec: Spec) -> Provider:
 
             return AddonPodsProvider(home, spec)
     return SupervisedProvider(home, spec)
-
-
-def clone_of(home: Home) -> str:
-    """Return the clone for whose cluster, which has no directory, ``home`` stands; empty for any other."""
-    may_be_a_clone = home.name == selection.COMPOSE and not home.exists() and not inventory.is_cluster(home)
-    return selection.clone() if may_be_a_clone else ""
 
 
 def store_members(home: Home) -> dict[str, Member]:

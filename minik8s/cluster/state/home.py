@@ -11,6 +11,9 @@ nodefs/<node>/   with --layout kubeadm, the node's own files
 replaced/        the store's data before each repair
 logs/            one file for each process
 run/             pid files, the supervisor's socket and lock, the journals of unfinished operations
+
+The cluster that ``docker compose up`` runs in a clone has a :class:`Home` too, for its name, lock and journals. Its
+spec is in its containers and its data in volumes, so it needs no directory.
 """
 
 import contextlib
@@ -24,12 +27,18 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state import _clone
 from minik8s.componentbase.host import roots, statefile, system
 from minik8s.componentbase.linux.privileges import has_root, outer_user
 
 #: How much of a port reservation file is read; enough for about a thousand clusters.
 _MAX_FILE_BYTES = 1 << 16
 OWN_KUBECONFIG = "mk8s"
+INVENTORY = ".inventory.json"
+#: A directory without an inventory is a cluster's if it has at least half of these.
+MARKS = ("cluster.json", "cluster.json.spare", "location", "kubeconfigs", "pki", "run")
+#: A volume of Compose's service ``admin``, which outlives a container of ``docker compose run --rm``.
+_SHARED_IN_ADMIN = Path("/pods")
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,18}[a-z0-9])?")
 #: The threads of this process that hold a cluster's lock, each with the cluster's directory.
 _lock_holders: set[tuple[int, Path]] = set()
@@ -116,6 +125,40 @@ class Home:
 
     def exists(self) -> bool:
         return self.spec_file.exists()
+
+    def is_marked(self) -> bool:
+        """Return whether a cluster has lived in the directory, even if its ``cluster.json`` is lost."""
+        marks = sum(os.path.exists(self.path / name) for name in MARKS)
+        return os.path.exists(self.path / INVENTORY) or 2 * marks >= len(MARKS)
+
+    @property
+    def clone(self) -> str:
+        """The clone whose cluster this is; empty for any other. A cluster in the directory has precedence."""
+        may_be_a_clone = self.name == _clone.COMPOSE and not self.exists() and not self.is_marked()
+        return _clone.clone() if may_be_a_clone else ""
+
+    @property
+    def is_external(self) -> bool:
+        """Whether the user creates and starts this cluster with another tool than ``mk8s up``."""
+        return bool(self.clone)
+
+    def journal(self, operation: str) -> Path:
+        """Return the file that records an operation until it has finished."""
+        folder, prefix = self._journal_place()
+        return folder / f"{prefix}{operation}.json"
+
+    def journals(self) -> dict[str, Path]:
+        """Return those files that exist, by operation."""
+        folder, prefix = self._journal_place()
+        return {file.stem.removeprefix(prefix): file for file in sorted(folder.glob(f"{prefix}*.json"))}
+
+    def _journal_place(self) -> tuple[Path, str]:
+        if not (clone := self.clone):
+            return self.run, "operation-"
+        import hashlib  # slow, and every command imports this module
+
+        folder = _SHARED_IN_ADMIN if _clone.CLONE_VARIABLE in os.environ else self.path.parent
+        return folder, f".operation-{hashlib.sha256(os.fsencode(clone)).hexdigest()[:8]}-"
 
     def create(self) -> None:
         """Create the cluster's directories with mode 0700, since they hold keys."""

@@ -22,13 +22,10 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin
-from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.home import INVENTORY, MARKS, Home
 from minik8s.componentbase.host import statefile, system, trees
 from minik8s.componentbase.linux import syscalls
 
-_RECORD = ".inventory.json"
-#: A directory without a record is a cluster's if it has at least half of these.
-_MARKS = ("cluster.json", "cluster.json.spare", "location", "kubeconfigs", "pki", "run")
 #: The name of a state file, within that of its spare, damaged or half-written copy.
 _COPY = re.compile(r"\.(.+)\.\d+|(.+)\.(?:spare|damaged|lock)")
 
@@ -54,7 +51,7 @@ PATHS = {
         Kind.FOLDER: "etcd nodes nodefs snapshots compose-volumes",
         Kind.CONFIG: "cluster.json kubeconfig kubeconfig-remote kubeconfigs pki flag-files proxy.env relocating "
         "federation federation.suspended flexvolume compose store-peers.json",
-        Kind.LOCAL: f"{_RECORD} location logs run replaced etcd.new .etcd.* .store.* .backup.* .copying",
+        Kind.LOCAL: f"{INVENTORY} location logs run replaced etcd.new .etcd.* .store.* .backup.* .copying",
         Kind.RUNTIME: "containerd",
     },
     "etcd": {Kind.LOCAL: "*"},
@@ -97,8 +94,7 @@ def classify(name: str) -> tuple[Kind, bool]:
 
 def is_cluster(home: Home) -> bool:
     """Return whether a cluster has lived in the directory, even if its ``cluster.json`` is lost."""
-    marks = sum(os.path.exists(home.path / name) for name in _MARKS)
-    return os.path.exists(home.path / _RECORD) or 2 * marks >= len(_MARKS)
+    return home.is_marked()
 
 
 def record(home: Home) -> None:
@@ -113,12 +109,12 @@ def record(home: Home) -> None:
     mounts = Inventory(home).users_mounts() if (home.path / "nodes").exists() or (home.path / "etcd").exists() else []
     content = {"inode": home.path.stat().st_ino, "found": found, "mounts": mounts}
     if content != _read_record(home):
-        statefile.write(home.path / _RECORD, json.dumps(content).encode(), durable=bool(found or mounts))
+        statefile.write(home.path / INVENTORY, json.dumps(content).encode(), durable=bool(found or mounts))
 
 
 def _read_record(home: Home) -> dict[str, Any]:
     try:
-        return dict(json.loads((home.path / _RECORD).read_bytes()))
+        return dict(json.loads((home.path / INVENTORY).read_bytes()))
     except (FileNotFoundError, ValueError, TypeError):
         return {}
 
@@ -229,7 +225,7 @@ class Inventory:
             trees.remove(path)
         else:
             # What marks a cluster goes last, so that an interrupted removal can be repeated.
-            for entry in sorted(os.listdir(path), key=lambda entry: (entry == _RECORD, entry in _MARKS)):
+            for entry in sorted(os.listdir(path), key=lambda entry: (entry == INVENTORY, entry in MARKS)):
                 self._remove(os.path.join(name, entry), kept, notes)
             try:
                 (self._home.path / name).rmdir()

@@ -7,17 +7,15 @@ module, so it imports little.
 import contextlib
 import os
 
-import minik8s
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state._clone import CLONE_VARIABLE as CLONE_VARIABLE
+from minik8s.cluster.state._clone import COMPOSE as COMPOSE
+from minik8s.cluster.state._clone import clone as clone
 from minik8s.componentbase.host import roots
 
 DEFAULT = "default"
-#: The name of the cluster that ``docker compose up`` runs in a clone, unless one in ``$MK8S_HOME`` has it.
-COMPOSE = "compose"
 #: The cluster of ``mk8s learn``.
 COURSE = "course"
-#: Set in Compose's ``admin`` container, to where the clone is mounted.
-CLONE_VARIABLE = "MK8S_CLONE"
 #: Set in the container in which a command runs beside the data of a Compose cluster.
 TOOLBOX_VARIABLE = "MK8S_TOOLBOX"
 
@@ -68,21 +66,9 @@ def _is_in_course() -> bool:
     return os.environ.get("MK8S_HOME") == f"{os.environ.get('MK8S_COURSE')}/.course"
 
 
-def clone() -> str:
-    """Return the clone that ``$KUBECONFIG`` is in, or ours if we run in it; else an empty string.
-
-    No other working directory counts: a stranger's kubeconfig can run programs.
-    """
-    if mounted := os.environ.get(CLONE_VARIABLE):
-        return mounted
-    kubeconfig = os.environ.get("KUBECONFIG")
-    candidates = [os.path.dirname(os.path.abspath(kubeconfig))] if kubeconfig else []
-    checkout = os.path.dirname(os.path.dirname(os.path.realpath(minik8s.__file__)))
-    with contextlib.suppress(OSError):  # the working directory was deleted
-        if f"{os.getcwd()}/".startswith(f"{checkout}/"):
-            candidates.append(checkout)
-    files = ("docker-compose.yml", "small.yml")
-    return next((path for path in candidates if all(os.path.exists(f"{path}/{file}") for file in files)), "")
+def is_in_cluster_container() -> bool:
+    """Return whether this process runs in a container on a cluster's network, and not on the user's machine."""
+    return CLONE_VARIABLE in os.environ or TOOLBOX_VARIABLE in os.environ
 
 
 def clone_kubeconfig() -> str:

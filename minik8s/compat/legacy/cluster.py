@@ -1,6 +1,7 @@
 """Released parts of :mod:`minik8s.cluster` that it no longer uses."""
 
 from minik8s.cluster.host.networking.ipv6 import host_address
+from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
 #: A shell command that enables IPv6 in a node's namespace, and then reads :func:`node_lines`.
@@ -16,3 +17,8 @@ def node_lines(spec: Spec, node: str) -> list[str]:
         f"addr replace {spec.node_address6(node)}/64 dev eth0 nodad",
         f"route replace default via {host_address(spec)}",
     ]
+
+
+def clone_of(home: Home) -> str:
+    """Return :attr:`Home.clone`."""
+    return home.clone

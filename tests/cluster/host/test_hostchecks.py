@@ -13,7 +13,7 @@ import pytest
 
 from minik8s.cli.local import doctor
 from minik8s.cluster.host import hostchecks, remedies
-from minik8s.cluster.operations.lifecycle import _placement
+from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.compose import provision
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import optional
@@ -499,7 +499,7 @@ def test_without_a_terminal_sudo_is_neither_offered_nor_run(python_on, tmp_path)
 )
 def test_doctor_reports_the_fallback_to_compose(monkeypatch, capsys, check, has_compose, code, summary):
     monkeypatch.setattr(hostchecks, "run", lambda host: [(check, hostchecks.Finding("no", fatal=True))])
-    monkeypatch.setattr(_placement, "_lacks_user_namespaces", lambda: True)
+    monkeypatch.setattr(placement, "_lacks_user_namespaces", lambda: True)
     monkeypatch.setattr(provision, "is_possible", lambda options: has_compose)
     assert doctor.main([]) == code
     assert summary in capsys.readouterr().out.splitlines()[-1]

@@ -1,5 +1,5 @@
 """The phases from which the operations make their lists.
 
 - :mod:`.start` has those of ``up``, and :mod:`.verify` the one that all operations share.
-- :mod:`.reconfiguration`, :mod:`.composeflags` and :mod:`.rollout` have those of new settings.
+- :mod:`.reconfiguration`, :mod:`.editedflags` and :mod:`.rollout` have those of new settings.
 """

@@ -14,7 +14,7 @@ from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, SERVICE_CIDR6, Spec
 
-#: In order of preference. They avoid the nodes' subnets, Compose's network and Docker's default pools.
+#: In order of preference. They avoid the nodes' subnets, the containers' network and Docker's default pools.
 _CANDIDATES = {
     4: (SERVICE_CIDR, "10.112.0.0/16", "172.16.0.0/16", "100.96.0.0/16"),
     6: (SERVICE_CIDR6, "fd00:10:112::/112", "fd96:10:96::/112"),

@@ -1,22 +1,16 @@
 """The record of an operation that has begun to change a cluster and has not finished."""
 
 import contextlib
-import hashlib
-import os
 from pathlib import Path
 from typing import Any
 
 import orjson
 
-from minik8s.cluster.providers.registry import clone_of
-from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import statefile
 
 #: While a cluster has the record of this operation, it has not been replaced, so ``up`` abandons the operation.
 RESTORE_BACKUP = "restore-backup"
-#: A volume of Compose's service ``admin``, which outlives a container of ``docker compose run --rm``.
-_SHARED_IN_ADMIN = Path("/pods")
 
 
 class Journal:
@@ -30,8 +24,7 @@ class Journal:
         self._durable = durable
         self.home = home
         self.command = command
-        folder, prefix = _place(home)
-        self._file = folder / f"{prefix}{operation}.json"
+        self._file = home.journal(operation)
         self._earlier = _read(self._file)
         self.facts: dict[str, Any] = dict(self._earlier.get("facts", {}))
 
@@ -70,24 +63,15 @@ def journal_of_up(home: Home) -> Journal:
 
 def unfinished(home: Home) -> list[str]:
     """Describe each operation that must be repeated or abandoned."""
-    folder, prefix = _place(home)
     problems = []
-    for file in sorted(folder.glob(f"{prefix}*.json")):
+    for operation, file in home.journals().items():
         if not (record := _read(file)):
             continue
         advice = f"repeat it: {record['command']}"
-        if file.stem == prefix + RESTORE_BACKUP:
+        if operation == RESTORE_BACKUP:
             advice = f"keep the cluster as it is with mk8s up --name {home.name}, or {advice}"
         problems.append(f"an operation has not got past its phase {record['phase']}; unless it still runs, {advice}")
     return problems
-
-
-def _place(home: Home) -> tuple[Path, str]:
-    """Return the records' folder, and how their names begin. A clone's cluster has no directory of its own."""
-    if clone := clone_of(home):
-        folder = _SHARED_IN_ADMIN if selection.CLONE_VARIABLE in os.environ else home.path.parent
-        return folder, f".operation-{hashlib.sha256(os.fsencode(clone)).hexdigest()[:8]}-"
-    return home.run, "operation-"
 
 
 def _read(file: Path) -> dict[str, Any]:

@@ -40,7 +40,7 @@ def advice(provider: Provider, component: str, last_line: str) -> str:
     cause = exitcause.parse(last_line)
     if cause and cause.errno in _SHORTAGES:
         return _SHORTAGES[cause.errno]
-    # Under Compose, one argument is a whole shell command.
+    # One argument may be a whole shell command.
     flags = [flag for argument in provider.editable_flags(component) for flag in re.split(r"\s+(?=--)", argument)]
     if cause and cause.path:
         by_value = {value: name for name, _, value in (flag.partition("=") for flag in flags)}

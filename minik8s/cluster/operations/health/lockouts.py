@@ -101,14 +101,9 @@ async def _get(client: Client, path: str) -> Any:
         return await client.json("GET", path)
 
 
-def _cluster_flag(provider: Provider) -> str:
-    """Return the flag that keeps an advised kubectl command from going wherever KUBECONFIG points."""
-    return f" --cluster-name {provider.home.name}" if provider.home.exists() else ""
-
-
 def unknown_cause(provider: Provider, component: str) -> str:
     """Return what stands in the place of advice that the evidence does not imply."""
-    return f"no more is known of the cause; see the log: mk8s logs component/{component}{_cluster_flag(provider)}"
+    return f"no more is known of the cause; see the log: mk8s logs component/{component}{provider.cluster_flag}"
 
 
 def last_lines(provider: Provider, component: str, count: int) -> list[str]:
@@ -185,7 +180,7 @@ async def _try_lease(admin: Client, caller: _Caller, provider: Provider) -> Lock
         if is_race:
             return None
         cause = f"{caller.component} cannot renew its Lease: {error.message}"
-        if lockout := await _by_admission(admin, cause, error, _cluster_flag(provider)):
+        if lockout := await _by_admission(admin, cause, error, provider.cluster_flag):
             return lockout
         is_forbidden = error.code == 403
         if is_forbidden and not await _is_authorized(admin, caller):

@@ -1,13 +1,12 @@
 """``mk8s status``: every process with its pid, port, health and memory, and the nodes as the API server sees them."""
 
 import asyncio
-import os
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import hollow
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network, overlaps
+from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import adoption, storepeers
 from minik8s.cluster.operations import _machines, faults
 from minik8s.cluster.operations._workflow import journal
@@ -22,7 +21,6 @@ from minik8s.cluster.providers.interface import Provider, Row
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.selection import CLONE_VARIABLE
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -105,18 +103,14 @@ def _unreachable_host(spec: Spec, report: Status) -> list[str]:
 
 def network_overlaps(provider: Provider) -> list[str]:
     """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
-    spec = provider.spec
-    if CLONE_VARIABLE in os.environ:
-        return overlaps.from_admin(spec.cluster_cidr)
-    is_clone = not provider.home.exists()
-    return overlaps.of_clone(spec.service_cidr, spec.cluster_cidr) if is_clone else overlaps.problems(spec)
+    return provider.network_overlaps()
 
 
 async def collect(home: Home) -> Status:
     """Probe a cluster's processes and list its nodes. For a rootless cluster, call this in its network namespace."""
     provider = provider_of(home)
     spec = provider.spec
-    kubeconfig = home.kubeconfig if home.exists() else provider.kubeconfig
+    kubeconfig = provider.user_kubeconfig
     report = Status(home.name, str(kubeconfig.parent), str(kubeconfig), without=provider.limitations)
     if full_disk := provider.disk_problem():
         report.problems.append(full_disk)

@@ -10,7 +10,7 @@ from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Provider, Startup
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.variants import Compose, Creator, Joined, Kubeadm, Origin, OwnStore, Standalone, Worker
+from minik8s.cluster.state.variants import Creator, Joined, Kubeadm, Origin, OwnStore, Standalone, Worker
 
 
 def repairs(start: Start) -> list[Phase]:
@@ -38,11 +38,10 @@ def settings(start: Start, journal: Journal) -> Extras:
     """Return what validates, applies, verifies and undoes new settings."""
     startup = start.startup
     spec = startup.spec
-    if isinstance(spec.layout, Compose):
-        from minik8s.cluster.operations._phases import composeflags
+    if edits := start.provider.edits(journal.facts, startup.progress):
+        from minik8s.cluster.operations._phases import editedflags
 
-        is_ours_to_restart = start.was_running and startup.home.exists()  # the user starts a clone's services
-        return composeflags.for_up(start, journal) if is_ours_to_restart else Extras()
+        return editedflags.for_up(start, edits, journal)
     may_name_files = spec.settings.get("flags") or spec.store.flags
     differs = startup.stored and startup.stored.settings != spec.settings
     if isinstance(spec.role, Worker) or not (may_name_files or differs or journal.facts):

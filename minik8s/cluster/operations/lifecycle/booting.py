@@ -13,6 +13,7 @@ from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.operations.lifecycle import relocation, up
 from minik8s.cluster.processes import boot, control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_for
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -24,7 +25,7 @@ _POLL_SECONDS = 1.0
 def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchanged: bool) -> None:
     """Wait for a plausible clock and, if ``up`` leaves the cluster unchanged, for the machines that this one needs."""
     spec = Spec.load(home)
-    if spec.uses_compose:
+    if not provider_for(home, spec).is_beside_data:  # its containers have their engine's clock and network
         return
     try:
         if boot.BOOTED.is_dir() and boot.update(home):

@@ -17,7 +17,7 @@ from minik8s.cluster.operations.lifecycle import orphans
 from minik8s.cluster.operations.store.datadirs import put_aside
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import registry, teardown
+from minik8s.cluster.providers import placement, registry, teardown
 from minik8s.cluster.providers.interface import StopInterrupted
 from minik8s.cluster.providers.teardown import start_removing_pods, wait_for_pod_removal
 from minik8s.cluster.state import failure, inventory, origin
@@ -37,20 +37,19 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
     Pods get at most ``grace_period`` seconds to stop: by default 30, and none with ``purge``.
     """
     home = Home(name)
-    if grace_period is not None and _runs_under_compose(home):
-        progress.note("--grace-period has no effect under Compose")
+    if grace_period is not None and (orchestrator := placement.found_in(home)):
+        progress.note(f"--grace-period has no effect under {orchestrator.title}")
     if purge:
         grace_period = grace_period or None
     elif grace_period is None:
         grace_period = GRACE_PERIOD
     with failure.explained(home):
-        if not inventory.is_cluster(home):
-            if home.exists():  # some other program's cluster.json
-                return False
-            if not registry.clone_of(home):
-                return remove_orphan(home, progress)
+        if home.is_external:
             faults.resume_all(home)
             return registry.provider_of(home).shut_down(progress, grace_period, purge=purge)
+        if not inventory.is_cluster(home):
+            is_foreign = home.exists()  # some other program's cluster.json
+            return not is_foreign and remove_orphan(home, progress)
         with failure.exclusively(home, progress.note):
             try:
                 return take_down(home, progress, purge=purge, grace_period=grace_period)
@@ -58,16 +57,12 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
                 return True
 
 
-def _runs_under_compose(home: Home) -> bool:
-    return (home.path / "compose").is_dir() or bool(registry.clone_of(home))
-
-
 def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: float | None = None) -> bool:
     """Stop a cluster like :func:`down`, but by default at once. The caller holds the cluster's lock.
 
     Ctrl-C during the ``grace_period`` kills the pods, and is raised as StopInterrupted once all is done.
     """
-    if registry.clone_of(home):  # the directory holds no cluster, and the clone's is another
+    if home.is_external:  # the directory holds no cluster, and the one of that name is another
         return False
     spec = Spec.load(home) if home.exists() else None
     is_rootless = spec.rootless if spec else None
@@ -86,7 +81,7 @@ def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: floa
 
 def abort_start(home: Home, progress: Progress, *, discard: bool, purge: bool) -> None:
     """Stop a cluster whose start has failed. ``discard`` deletes its ``cluster.json``, and ``purge`` its directory."""
-    if registry.clone_of(home):  # a new cluster of that name has created nothing, and the clone's is another
+    if home.is_external:  # the new cluster has created nothing, and the one of that name is another
         return
     try:
         with runner.uninterrupted(also_children=True), failure.explained(home):

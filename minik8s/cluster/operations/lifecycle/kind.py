@@ -7,13 +7,13 @@ import re
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import _placement
 from minik8s.cluster.operations.lifecycle.down import down
 from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Node
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import placement
 from minik8s.cluster.state.home import Home, flock, root
 from minik8s.componentbase.host import statefile
 
@@ -59,8 +59,8 @@ class KindCluster(ClusterConfigFile):
             options = UpOptions(home.name, provider=provider or None)
             options.settings["kind"] = {"name": self.name, "directory": home.name}
             try:
-                if _placement.chooses_compose(options, None, progress):
-                    self._up_with_compose(options, progress, has_image=bool(self._version))
+                if orchestrator := placement.choose(options, None, progress):
+                    self._up_with(orchestrator, options, progress, has_image=bool(self._version))
                 else:
                     self._up_with_supervisor(options, registry, progress)
             except BaseException as error:

@@ -8,13 +8,15 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations.lifecycle import _composeconfig, flags
+from minik8s.cluster.operations.lifecycle import flags
 from minik8s.cluster.operations.lifecycle.up import Result, UpOptions, up
 from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.planning.config import loader, nodes, podnetwork, settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import placement
+from minik8s.cluster.providers.orchestration import Orchestrator
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -67,9 +69,8 @@ class ClusterConfigFile:
         """
         home = Home(options.name, options.parent)
         stored = Spec.load(home) if home.exists() else None
-        uses_compose = stored.uses_compose if stored else options.provider == "compose"
-        if uses_compose:
-            return self._up_with_compose(options, progress)
+        if orchestrator := placement.requested(options, stored):
+            return self._up_with(orchestrator, options, progress)
         for note in self.notes:
             progress.note(note)
         self._fill_settings(options)
@@ -100,27 +101,19 @@ class ClusterConfigFile:
         self._load_images(result.home, progress)
         return result
 
-    def _up_with_compose(self, options: UpOptions, progress: Progress, *, has_image: bool = False) -> Result:
+    def _up_with(
+        self, orchestrator: Orchestrator, options: UpOptions, progress: Progress, *, has_image: bool = False
+    ) -> Result:
         config = self._config
-        _composeconfig.check(config, has_image=has_image)
-        for note in self.notes:
+        for note in (*self.notes, *orchestrator.configure(options, config, self._folder, has_image=has_image)):
             progress.note(note)
-        if any(node.extraMounts for node in config.nodes or ()):
-            progress.note("under Compose, extraMounts only lead to the files that flags name: pods do not see them")
         wanted = settings.from_config(config, options.name, self._folder)
-        options.settings["flags"] = {name: each for name, each in wanted["flags"].items() if name in CONTROL_PLANE}
-        options.settings["replaced-flags"] = wanted["replaced-flags"]
-        options.provider = options.provider or "compose"
-        if options.nodes is None and config.nodes is not None:
-            options.nodes = len(config.nodes)
-        options.etcd = options.etcd or config.etcd
-        options.apiservers = options.apiservers or config.apiservers
         result = up(options, progress)
         if config.nodes and not options.dry_run:
             names = result.spec.node_names
             registrations = dict(zip(names, wanted["nodes"].values(), strict=False))
             asyncio.run(nodes.sync_labels_and_taints(result.home, registrations))
-            progress.note(f"under Compose the nodes are named {', '.join(names)}")
+            progress.note(f"under {orchestrator.title} the nodes are named {', '.join(names)}")
         return result
 
     def _fill_settings(self, options: UpOptions) -> None:

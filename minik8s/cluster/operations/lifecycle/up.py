@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import journal_of_up
 from minik8s.cluster.operations.lifecycle import _extras, _placement
-from minik8s.cluster.operations.lifecycle._placement import needs_compose
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
@@ -19,7 +18,7 @@ from minik8s.cluster.providers.interface import Provider, Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
-__all__ = ["Result", "UpOptions", "needs_compose", "start", "up"]
+__all__ = ["Result", "UpOptions", "start", "up"]
 
 
 @dataclass
@@ -73,10 +72,10 @@ def add_node(home: Home, progress: Progress) -> str:
     provider.require_resizable()
     before = provider.spec.node_names
     options = UpOptions(home.name, nodes=len(before) + 1)
-    if home.exists():
-        result = up(options, progress)
-    else:  # a clone's cluster, whose name ``up`` would take for that of a new one
+    if home.is_external:  # ``up`` would take its name for that of a new cluster
         result = _run(Startup(options, home, progress, provider.spec, provider.spec, ""), provider)
+    else:
+        result = up(options, progress)
     [new] = set(result.spec.node_names) - set(before)
     return new
 

@@ -23,12 +23,12 @@ from minik8s.cluster.operations.lifecycle.up import UpOptions, start
 from minik8s.cluster.operations.nodes import settingssync
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.interface import Data, Provider
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Compose, JoinedControlPlane, Kubeadm, Origin
+from minik8s.cluster.state.variants import JoinedControlPlane, Kubeadm, Origin
 from minik8s.componentbase.host import imagecache
 
 
@@ -44,7 +44,7 @@ def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = F
         phases = [
             _preparation(provider, journal, progress),
             Phase("components", "replace the components, one at a time", replace_components),
-            *_follow_ups(provider.spec, home, progress),
+            *_follow_ups(provider, progress),
             *(_verification(provider.spec, journal, progress) if verifies else ()),
         ]
         runner.run(phases, journal, progress, dry_run=dry_run, checks=[partial(_check, provider)])
@@ -61,10 +61,10 @@ def _preparation(provider: Provider, journal: Journal, progress: Progress) -> Ph
     """Return the phase after which a restarted component runs this version."""
     home = provider.home
     spec = provider.spec
-    if isinstance(spec.layout, Compose):
-        from minik8s.cluster.operations._phases import composeflags  # slow to import
+    if edits := provider.edits(journal.facts, progress):
+        from minik8s.cluster.operations._phases import editedflags  # slow to import
 
-        return composeflags.for_upgrade(provider, journal, progress)
+        return editedflags.for_upgrade(provider, edits, progress)
 
     def take_over(*, dry_run: bool) -> None:
         options = UpOptions(home.name, adopt_running=True, dry_run=dry_run)
@@ -91,8 +91,10 @@ def _preparation(provider: Provider, journal: Journal, progress: Progress) -> Ph
     return Phase("supervisor", "replace the supervisor", run, check=check)
 
 
-def _follow_ups(spec: Spec, home: Home, progress: Progress) -> Iterator[Phase]:
-    if not isinstance(spec.layout, Compose) and imagecache.needs_migration():
+def _follow_ups(provider: Data, progress: Progress) -> Iterator[Phase]:
+    home = provider.home
+    spec = provider.spec
+    if provider.is_beside_data and imagecache.needs_migration():
         # After the kubelets, which mount the new place on nodes that have their own file system.
         migrate = partial(
             _placement.with_network_rights, home, spec, None, lambda _: _layermigration.run_if_needed(progress)

@@ -20,16 +20,14 @@ umask 022 && mkdir -p "$parent" && exec cp -RP --remove-destination --preserve=m
 
 def copy(home: Home, source: str, node: str, destination: str) -> int:
     """Copy as ``docker cp SOURCE NODE:DESTINATION`` does, and return an exit code. Raises ClusterError."""
-    spec = provider_of(home).spec
+    provider = provider_of(home)
+    spec = provider.spec
     if node not in spec.node_names:
         known = ", ".join(spec.node_names) or "none at all"
         raise ClusterError(f"cluster {home.name} has no node {node} on this machine, but {known}")
     if not os.path.lexists(source):
         raise ClusterError(f"{source}: there is no such file or directory")
-    if spec.uses_compose:
-        raise ClusterError(
-            "under Compose a hostPath is a path of Docker's machine, for all nodes: copy the files there"
-        )
+    provider.require_node_files()
     destination = "/" + destination.lstrip("/")
     if os.path.basename(source.rstrip("/")) == "..":
         source = os.path.realpath(source)

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import os
 import random
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
@@ -318,7 +317,7 @@ async def _admit_own_traffic(session: Session) -> None:
 
 
 def _published_address(spec: Spec) -> str:
-    if selection.CLONE_VARIABLE in os.environ or selection.TOOLBOX_VARIABLE in os.environ:
+    if selection.is_in_cluster_container():
         raise Skipped("ports are published on your machine, and this is a container; run mk8s doctor there")
     if not spec.node_names:
         raise Skipped("this machine runs no node")

@@ -30,12 +30,13 @@ from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal
 from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.lifecycle import down, restarting
-from minik8s.cluster.operations.recovery import _archive, restored
+from minik8s.cluster.operations.recovery import _archive, _volumerestore, restored
 from minik8s.cluster.operations.store import datadirs, livestore, rejoin, repair
 from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.registry import provider_for, provider_of, store_members
-from minik8s.cluster.state import disk, failure, origin, selection
+from minik8s.cluster.state import disk, failure, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind, classify
 from minik8s.cluster.state.spec import Spec
@@ -86,10 +87,10 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         (scratch / "partial").symlink_to(statefile.partial_path(file.absolute()))
         location = origin.former(home.path) or os.path.realpath(home.path)
         header = {"format": _FORMAT, "name": home.name, "location": location}
-        if spec.uses_compose:
-            shape = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
-            header["compose"] = shape | {"service-cidr": spec.service_cidr}
-            progress.note("flags that you gave the components are not in the backup: keep your cluster or Compose file")
+        if volumes := placement.mounted_volumes(home):
+            fields, note = volumes.backup_header()
+            header |= fields
+            progress.note(note)
         (scratch / _HEADER).write_bytes(orjson.dumps(header))
         versions = _volume_versions(home)
         _save_store(home, spec, scratch / _STORE)
@@ -225,8 +226,12 @@ def _volume_changed(home: Home, path: Path | str) -> ClusterError:
 
 def saved_name(file: Path) -> str:
     """Return the name of the cluster that was saved to ``file``."""
-    with _reading(file) as (_, _, header):
-        return str(header["name"])
+    return str(_header(file, verify=True)["name"])
+
+
+def _header(file: Path, *, verify: bool) -> dict[str, Any]:
+    with _reading(file, verify=verify) as (_, _, header):
+        return header
 
 
 def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False, dry_run: bool = False) -> None:
@@ -245,32 +250,27 @@ def restore(file: Path, home: Home, progress: Progress, *, replace: bool = False
 def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace: bool, dry_run: bool) -> list[Phase]:
     home = journal.home
     staged = Home(home.name, home.restoring)
-    with _reading(file, verify=dry_run) as (_, _, header):
-        shape = header.get("compose")
-    other_place = "choose another --name"
-    if shape:  # the saved cluster's data were in volumes, so there is no directory to rename
-        from minik8s.cluster.operations.recovery import _composerestore
-
-        if selection.TOOLBOX_VARIABLE not in os.environ:  # the phases below run in there, and recover there
-            return [
-                *_composerestore.phases(file, shape, home, progress, replace=replace, dry_run=dry_run),
-                restored.verify_later(partial(restored.record_from_volume, home, progress)),
-            ]
-        has_data = _composerestore.has_data(home)
-        other_place = _composerestore.other_place()
-        swap = [Phase("move-in", "fill the volumes", partial(_composerestore.move_in, staged, home, progress))]
-    elif not home.exists() and selection.CLONE_VARIABLE in os.environ:
-        raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
+    header = _header(file, verify=dry_run)
+    if elsewhere := placement.restore_elsewhere(file, header, home, progress, replace=replace):
+        return [  # the phases below run beside the volumes, and recover there
+            *_volumerestore.from_outside(elsewhere, home, progress, dry_run=dry_run),
+            restored.verify_later(partial(restored.record_from_volume, home, progress)),
+        ]
+    if volumes := placement.mounted_volumes(home):
+        has_data = volumes.has_data()
+        other_place = volumes.other_place
+        swap = [_volumerestore.moving_in(volumes, staged, home, progress)]
     else:
         has_data = os.path.lexists(home.path)
+        other_place = "choose another --name"
         swap = [*(_making_way(journal, progress) if has_data else ()), _moving_in(staged, home)]
     if has_data and not replace:
         raise ClusterError(f"cluster {home.name} exists: {other_place}, or add --replace to move that one aside")
 
     def in_staged(work: Callable[[], None]) -> Callable[[], None]:
-        return lambda: with_pod_owners(staged, work, is_rootless=False if shape else None)
+        return lambda: with_pod_owners(staged, work, is_rootless=False if volumes else None)
 
-    unpack = in_staged(partial(_stage, file, staged, home, progress))
+    unpack = in_staged(partial(_stage, file, staged, home, progress, is_relocated=not volumes))
     derive = in_staged(partial(_derive, staged, home, progress))
     record = in_staged(partial(_record, staged))
     discard = in_staged(partial(_discard, staged))
@@ -307,8 +307,11 @@ def _derive(staged: Home, home: Home, progress: Progress) -> None:
         progress.note(f"the backup has other keys than the cluster; if they leaked: {command}")
 
 
-def _stage(file: Path, staged: Home, home: Home, progress: Progress) -> None:
-    """Turn a backup into a complete, synced cluster directory, which is to become ``home``."""
+def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_relocated: bool) -> None:
+    """Turn a backup into a complete, synced cluster directory, which is to become ``home``.
+
+    Only if it ``is_relocated`` by the next ``up`` does it get the saved location, which marks it as a copy until then.
+    """
     _discard(staged)
     staged.path.mkdir(mode=0o700, parents=True)
     with _reading(file) as (archive, header_entry, header):
@@ -328,7 +331,7 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress) -> None:
     (staged.path / _STORE).unlink()
     staged.create()
     spec.save(staged)
-    if not spec.uses_compose:  # its data go into volumes, which no `up` relocates; a location would mark it as a copy
+    if is_relocated:
         statefile.write(staged.path / origin.LOCATION, os.fsencode(header["location"]) + b"\n")
     for seal in staged.path.glob(f"{_IMAGES}seals/*"):  # a layer's checksum counts its devices
         layer = f"{_IMAGES}layers/{seal.name}/"

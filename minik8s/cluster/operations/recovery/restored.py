@@ -19,6 +19,7 @@ from minik8s.cluster.operations._phases import replicas, verify
 from minik8s.cluster.operations._rewrites import localize
 from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
@@ -83,28 +84,24 @@ def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[
 
 
 def record_from_volume(home: Home, progress: Progress) -> None:
-    """Give ``up`` the record that a restore in Compose's toolbox has left. No ``up`` starts a clone's cluster."""
-    from minik8s.cluster.operations.recovery import _composerestore
-
-    if not (home.exists() and _composerestore.take_record(home, home.unverified_restore)):
+    """Give ``up`` the record that a restore beside the cluster's volumes has left, if ``up`` starts this cluster."""
+    record = home.unverified_restore
+    if home.is_external or not provider_of(home).take_file(record, record):
         progress.note("the restored workloads are not verified: once the cluster has started, run mk8s why")
 
 
 def verify_pending(home: Home, progress: Progress) -> Phase:
     """Return the phase that verifies a :func:`record`, if there is one, after another command than ``up``."""
 
-    def in_directory() -> None:
+    def run() -> None:
         if home.unverified_restore.exists():
             verify_recorded(home, progress)
-
-    def in_volume() -> None:
-        from minik8s.cluster.operations.recovery import _composerestore
-
+            return
         with tempfile.TemporaryDirectory() as scratch:
-            if _composerestore.take_record(home, file := Path(scratch, "record")):
+            file = Path(scratch, "record")
+            if provider_of(home).take_file(home.unverified_restore, file):
                 verify_recorded(home, progress, file)
 
-    run = in_directory if home.exists() else in_volume
     return Phase("verify-restore", "wait for the workloads of a preceding restore", run, changes_cluster=False)
 
 

@@ -27,6 +27,8 @@ from minik8s.cluster.operations.recovery import restored
 from minik8s.cluster.operations.store import datadirs, rejoin, storevalues
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import placement
+from minik8s.cluster.providers.interface import Data, Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
@@ -65,11 +67,11 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
     if not provider.is_beside_data:
         provider.require_restartable(_COMMAND)
         restart = [
-            Phase("stop", _STOP, partial(_stop_containers, home, progress)),
-            Phase("keys", "replace the keys, and what derives from them", partial(_replace_in_toolbox, home)),
+            Phase("stop", _STOP, partial(_stop_containers, provider, progress)),
+            Phase("keys", "replace the keys, and what derives from them", partial(_replace_beside_data, provider)),
             Phase("start", _START, provider.start_containers),
         ]
-    elif spec.uses_compose:  # in the toolbox of the phase "keys" above
+    elif placement.mounted_volumes(home):  # within the phase "keys" above
         distribute = Phase("distribute", "hand the keys to the containers", provider.distribute_credentials)
         return [*_key_phases(home, spec, progress), distribute]
     else:
@@ -79,7 +81,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             Phase("start", _START, partial(restarting.start, home, progress)),
         ]
     if spec.role.store_address or storepeers.load(home).others:
-        restart.insert(0, _parting_phase(home, spec))
+        restart.insert(0, _parting_phase(provider))
     resumes_without_up = not (provider.is_beside_data or provider.is_running())
     return [
         *restart,
@@ -126,25 +128,26 @@ def _replace_keys(home: Home, progress: Progress) -> None:
     progress.done(f"replaced the three CAs and the service-account key; the old ones are kept in {aside}")
 
 
-# -- under Compose --
+# -- with the data in volumes --
 
 
-def _stop_containers(home: Home, progress: Progress) -> None:
-    ports.hold(provider_of(home).spec.ports.values())
-    down.down(home.name, progress)
+def _stop_containers(provider: Handle, progress: Progress) -> None:
+    ports.hold(provider.spec.ports.values())
+    down.down(provider.home.name, progress)
 
 
-def _replace_in_toolbox(home: Home) -> None:
-    if provider_of(home).run_beside_data(["rotate-ca", f"--name={home.name}"]):
+def _replace_beside_data(provider: Data) -> None:
+    if provider.run_beside_data(["rotate-ca", f"--name={provider.home.name}"]):
         raise ClusterError("the cluster is stopped, and may still have its old keys")
 
 
 # -- on several machines --
 
 
-def _parting_phase(home: Home, spec: Spec) -> Phase:
+def _parting_phase(provider: Handle) -> Phase:
     """Remove the other control planes, which would go on as a cluster with the old keys. Their Nodes stay."""
-    provider = provider_of(home)
+    home = provider.home
+    spec = provider.spec
 
     def must_part() -> bool:
         has_peers = bool(storepeers.load(home).others)

@@ -15,12 +15,14 @@ from collections.abc import Iterator
 from datetime import datetime
 from functools import cached_property, partial
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
+from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.planning import compose as plan
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import STANDARD_READYZ
@@ -30,6 +32,7 @@ from minik8s.cluster.providers.compose import _files, _kubeconfig, provision, to
 from minik8s.cluster.providers.compose._containers import SERVICE, STAND_IN_SUFFIX
 from minik8s.cluster.providers.compose._project import OVERRIDE, Container, Project, environment_of, mount_at
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
+from minik8s.cluster.providers.orchestration import Edits
 from minik8s.cluster.state import inventory, origin, selection, target
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
@@ -93,6 +96,14 @@ class ComposeProvider(Provider):
                 f"mk8s config use-context {shlex.quote(context)} --kubeconfig {shlex.quote(str(exported))}"
             )
         return exported
+
+    @property
+    def user_kubeconfig(self) -> Path:
+        return self.kubeconfig if self.is_clone else super().user_kubeconfig
+
+    @property
+    def cluster_flag(self) -> str:
+        return "" if self.is_clone else super().cluster_flag
 
     @property
     def start_command(self) -> str:
@@ -217,8 +228,12 @@ class ComposeProvider(Provider):
             progress.done(f"{name} runs {self.project.variables['MK8S_IMAGE']}")
         self.project.compose("up", "--detach", "--no-recreate", "--wait")
 
+    def edits(self, facts: dict[str, Any], progress: Progress) -> Edits:
+        from minik8s.cluster.providers.compose._edits import CommandEdits
+
+        return CommandEdits(self.project, facts, progress, is_clone=self.is_clone)
+
     def install(self, progress: Progress) -> None:
-        """Give the project this version's image and files. Running containers keep theirs."""
         self.project.require_compose("run: docker compose up --build --wait")
         if self.is_clone:
             progress.note("building the image")
@@ -230,7 +245,6 @@ class ComposeProvider(Provider):
         _files.write(self.project.directory, self.spec)
 
     def write_flags(self) -> contextlib.ExitStack:
-        """Write any cluster file's flags into the project's files. Closing the result takes that back."""
         undo = contextlib.ExitStack()
         if self.spec.sets_flags:
             file = self.project.directory / _files.CONTROL_PLANE
@@ -451,6 +465,11 @@ class ComposeProvider(Provider):
         purge = ("-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={dockerhost.DEFAULT}")
         self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
 
+    def require_node_files(self) -> None:
+        raise ClusterError(
+            "under Compose a hostPath is a path of Docker's machine, for all nodes: copy the files there"
+        )
+
     def enter(self, node: str, command: list[str]) -> int:
         from minik8s.cluster.providers.compose import _terminal
 
@@ -537,6 +556,12 @@ class ComposeProvider(Provider):
             os.chown(output, output.parent.stat().st_uid, output.parent.stat().st_gid, follow_symlinks=False)
         return code
 
+    def take_file(self, path: Path, target: Path) -> bool:
+        inner = f'"$MK8S_HOME"/{path.relative_to(self.home.path.parent)}'
+        command = ["sh", "-c", f'test -e {inner} && mv {inner} "$0"']
+        target.parent.mkdir(mode=0o700, exist_ok=True)
+        return toolbox.run(self.project, self.spec, command, output=target) == 0
+
     def current_image(self, progress: Progress) -> str:
         """Return the image of this code, which is built if need be; empty for a clone, whose user builds it."""
         return "" if self.is_clone else _files.ensure_image(self.project, progress)
@@ -563,6 +588,13 @@ class ComposeProvider(Provider):
     def flag_advice(self, component: str) -> str:
         directory = "the clone" if self.project.is_inside else self.project.directory
         return f"if a flag is wrong, correct it in the Compose files in {directory}, and run: docker compose up -d"
+
+    def network_overlaps(self) -> list[str]:
+        if self.project.is_inside:
+            return overlaps.from_admin(self.spec.cluster_cidr)
+        if self.is_clone:
+            return overlaps.of_clone(self.spec.service_cidr, self.spec.cluster_cidr)
+        return super().network_overlaps()
 
     def disk_problem(self) -> str:
         try:

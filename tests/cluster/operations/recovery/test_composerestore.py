@@ -9,10 +9,11 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations.recovery import _composerestore, backup, rotation
+from minik8s.cluster.operations.recovery import _volumerestore, backup, rotation
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose import toolbox
+from minik8s.cluster.providers import placement
+from minik8s.cluster.providers.compose import restore, toolbox
 from minik8s.cluster.providers.compose._containers import ONE_OFF
 from minik8s.cluster.providers.compose._project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
@@ -79,16 +80,16 @@ def test_a_failed_restore_purges_the_project_only_if_it_created_it(tmp_path, mon
     provider = Mock(ComposeProvider, project=Mock())
     provider.spec = Spec("demo")
     fakes = Mock()
-    for name in ("provision", "serviceranges", "take_down", "toolbox"):
-        monkeypatch.setattr(_composerestore, name, getattr(fakes, name))
+    for name in ("provision", "toolbox"):
+        monkeypatch.setattr(restore, name, getattr(fakes, name))
+    for name in ("serviceranges", "take_down"):
+        monkeypatch.setattr(_volumerestore, name, getattr(fakes, name))
     for name in ("provider_for", "provider_of_remains"):
-        monkeypatch.setattr(_composerestore.registry, name, lambda *_: provider)
+        monkeypatch.setattr(restore.registry, name, lambda *_: provider)
     fakes.toolbox.run.return_value = 1
-    shape = {"nodes": ["node-1"], "etcd": 1, "apiservers": 1}
-    phases = _composerestore.phases(tmp_path / "saved.tgz", shape, home, Progress(quiet=True), replace=True)
 
     with pytest.raises(ClusterError, match="was not restored"):
-        runner.run(phases, Journal(home, "restore-backup", ""), Progress(quiet=True))
+        restore_in(home, dry_run=False)
 
     assert [call.kwargs for call in fakes.take_down.mock_calls] == ([{"purge": True}] if is_new else [])
 
@@ -106,7 +107,8 @@ def clone(tmp_path, monkeypatch):
 
 def restore_in(home, nodes=("node-1",), *, dry_run):
     shape = {"nodes": list(nodes), "etcd": 1, "apiservers": 1}
-    phases = _composerestore.phases(home.path / "saved.tgz", shape, home, QUIET, replace=False, dry_run=dry_run)
+    elsewhere = placement.restore_elsewhere(home.path / "saved.tgz", {"compose": shape}, home, QUIET, replace=False)
+    phases = _volumerestore.from_outside(elsewhere, home, QUIET, dry_run=dry_run)
     runner.run(phases, Journal(home, "restore-backup", ""), QUIET, dry_run=dry_run)
 
 

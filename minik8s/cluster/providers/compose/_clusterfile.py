@@ -3,8 +3,11 @@
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.config import settings
 from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
+from minik8s.cluster.state.config import ClusterConfig
 
 #: The patches have been merged into the other fields.
 _FIELDS = {"apiVersion", "name", "nodes", "etcd", "apiservers", "flags", "manifests", "kubeadmConfigPatches"}
@@ -30,3 +33,15 @@ def check(config: Cluster, *, has_image: bool = False) -> None:
             f"flags: leave out {', '.join(sorted(fields))}, or use Linux with root or user namespaces "
             "(see: mk8s doctor)"
         )
+
+
+def fill(options: UpOptions, config: Cluster, folder: Path) -> None:
+    """Give ``options`` the file's flags and, where they have none, its size."""
+    wanted = ClusterConfig(settings.from_config(config, options.name, folder))
+    options.config.flags = {name: each for name, each in wanted.flags.items() if name in CONTROL_PLANE}
+    options.config.replaced_flags = wanted.replaced_flags
+    options.provider = options.provider or "compose"
+    if options.nodes is None and config.nodes is not None:
+        options.nodes = len(config.nodes)
+    options.etcd = options.etcd or config.etcd
+    options.apiservers = options.apiservers or config.apiservers

@@ -1,0 +1,29 @@
+"""What Compose makes of the options of ``up``, and of a cluster file."""
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.providers.compose import provision
+from minik8s.cluster.providers.orchestration import Orchestrator
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+
+if TYPE_CHECKING:
+    from minik8s.cluster.planning.config.schema import Cluster
+
+
+class ComposeOrchestrator(Orchestrator):
+    title = "Compose"
+
+    def desired_spec(self, options: UpOptions, home: Home, stored: Spec | None) -> Spec:
+        return provision.desired_spec(options, home, stored)
+
+    def configure(self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool) -> list[str]:
+        from minik8s.cluster.providers.compose import _clusterfile  # pydantic is slow to import
+
+        _clusterfile.check(config, has_image=has_image)
+        _clusterfile.fill(options, config, folder)
+        if any(node.extraMounts for node in config.nodes or ()):
+            return ["under Compose, extraMounts only lead to the files that flags name: pods do not see them"]
+        return []

@@ -1,0 +1,114 @@
+"""Decides whether a cluster runs directly on this machine, or under Compose.
+
+Each function returns None for the former, and imports Compose's provider only for the latter.
+"""
+
+import contextlib
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import hostchecks, remedies
+from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers import registry
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux.privileges import has_root
+
+if TYPE_CHECKING:
+    from minik8s.cluster.providers.orchestration import Orchestrator, Restore, Volumes
+
+_SUPERVISOR = "supervisor"
+_COMPOSE = "compose"
+
+
+def choose(options: UpOptions, stored: Spec | None, progress: Progress) -> "Orchestrator | None":
+    """Choose as before, as asked, or by where the cluster's pods can run. Raises ClusterError."""
+    if options.provider not in (None, _SUPERVISOR, _COMPOSE):
+        raise ClusterError(f"--provider {options.provider}: use supervisor or compose")
+    if stored and options.provider not in (None, _provider_of(stored)):
+        raise ClusterError(
+            f"cluster {options.name} was made with --provider {_provider_of(stored)}: choose another --name"
+        )
+    if not stored and selection.CLONE_VARIABLE in os.environ and not options.parent:
+        raise ClusterError("this container is part of a cluster already: apply manifests with mk8s apply -f FILE")
+    if stored or options.provider or options.parent or not needs_compose(options):
+        return requested(options, stored)
+    progress.note("containers cannot run directly on this machine, so the cluster runs in Docker")
+    return _compose()
+
+
+def requested(options: UpOptions, stored: Spec | None) -> "Orchestrator | None":
+    """Choose as before or as asked, whatever this machine can do."""
+    provider = _provider_of(stored) if stored else options.provider
+    return _compose() if provider == _COMPOSE else None
+
+
+def found_in(home: Home) -> "Orchestrator | None":
+    """Choose by the cluster's files, without its spec, which may be damaged."""
+    return _compose() if (home.path / "compose").is_dir() or home.clone else None
+
+
+def needs_compose(options: UpOptions) -> bool:
+    """Return whether the pods of such a cluster cannot run directly on this machine, but can under Compose."""
+    if system.LINUX and (options.runtime or not _lacks_user_namespaces()):
+        return False
+    from minik8s.cluster.providers.compose import provision
+
+    return provision.is_possible(options)
+
+
+def require_free_name(home: Home) -> None:
+    """Raise ClusterError if a new cluster would take the name by which commands find a clone's."""
+    if not (clone := home.clone) or selection.CLONE_VARIABLE in os.environ:
+        return
+    has_cluster = bool(selection.clone_kubeconfig())
+    with contextlib.suppress(ClusterError, ImportError):  # without an engine, the clone has no containers
+        has_cluster = has_cluster or bool(registry.provider_of(home).states())
+    if has_cluster:
+        raise ClusterError(
+            f"{home.name} is the name of the Compose cluster in {clone}: start that with docker compose up -d, "
+            "or choose another --name"
+        )
+
+
+def restore_elsewhere(
+    file: Path, header: dict[str, Any], home: Home, progress: Progress, *, replace: bool
+) -> "Restore | None":
+    """Return the restore of a backup with this ``header``, if it belongs in volumes that this process does not have."""
+    shape = header.get(_COMPOSE)
+    if not shape and not home.exists() and selection.CLONE_VARIABLE in os.environ:
+        raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
+    if not shape or selection.TOOLBOX_VARIABLE in os.environ:
+        return None
+    from minik8s.cluster.providers.compose.restore import ProjectRestore
+
+    return ProjectRestore(file, shape, home, progress, replace=replace)
+
+
+def mounted_volumes(home: Home) -> "Volumes | None":
+    """Return the volumes that make up ``home``, if this process runs beside them."""
+    if selection.TOOLBOX_VARIABLE not in os.environ:
+        return None
+    from minik8s.cluster.providers.compose.restore import ProjectVolumes
+
+    return ProjectVolumes(home)
+
+
+def _provider_of(spec: Spec) -> str:
+    return _COMPOSE if isinstance(spec.layout, Compose) else _SUPERVISOR
+
+
+def _compose() -> "Orchestrator":
+    from minik8s.cluster.providers.compose.orchestrator import ComposeOrchestrator
+
+    return ComposeOrchestrator()
+
+
+def _lacks_user_namespaces() -> bool:
+    return not has_root() and remedies.apparmor_restricts() and bool(hostchecks.unshare_error())
