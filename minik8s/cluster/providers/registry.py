@@ -3,9 +3,10 @@
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers._supervisor.provider import SupervisedProvider
 from minik8s.cluster.providers.interface import Member, Provider
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Compose, Kubeadm
+from minik8s.cluster.state.variants import Compose, Kubeadm, SharedNetwork
 
 
 def provider_of(home: Home) -> Provider:
@@ -23,8 +24,9 @@ def provider_of(home: Home) -> Provider:
 
 def provider_of_remains(home: Home) -> Provider:
     """Like :func:`provider_of`, also for processes that have lost their ``cluster.json`` but have pid files."""
-    is_known = home.exists() or home.clone
-    return provider_of(home) if is_known else SupervisedProvider(home, Spec(home.name, bridged=False))
+    if home.exists() or home.clone:
+        return provider_of(home)
+    return SupervisedProvider(home, Spec.create(home.name, SharedNetwork(), ClusterConfig()))
 
 
 def provider_for(home: Home, spec: Spec) -> Provider:
@@ -38,7 +40,7 @@ def provider_for(home: Home, spec: Spec) -> Provider:
             from minik8s.cluster.providers._kubeadm.provider import KubeadmProvider
 
             return KubeadmProvider(home, spec)
-        case _ if spec.has_addon_pods:
+        case _ if spec.config.addon_pods:
             from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
 
             return AddonPodsProvider(home, spec)

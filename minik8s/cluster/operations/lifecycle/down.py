@@ -24,6 +24,7 @@ from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged, ExternalStore, HostBridge, Rootless
 from minik8s.componentbase.host import imagecache, layerholds, roots, statefile, system, trees
 from minik8s.componentbase.linux import syscalls
 
@@ -65,12 +66,12 @@ def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: floa
     if home.is_external:  # the directory holds no cluster, and the one of that name is another
         return False
     spec = Spec.load(home) if home.exists() else None
-    is_rootless = spec.rootless if spec else None
+    is_rootless = isinstance(spec.network, Rootless) if spec else None
     if _is_unclaimed_copy(home) or is_set_aside(home):  # it has only files: processes, links and contexts are another's
         if purge:
             with_pod_owners(home, lambda: _purge(home, progress), is_rootless=is_rootless)
         return purge
-    if purge and spec and spec.has_external_etcd:
+    if purge and spec and isinstance(spec.store, ExternalStore):
         from minik8s.cluster.operations.nodes import settingssync
 
         settingssync.release(spec, home)
@@ -173,7 +174,7 @@ def remove_orphan(home: Home, progress: Progress) -> bool:
 
     member = min((record.pid for _, record in orphan.processes), default=0)
     problems = with_pod_owners(home, remove_processes, member=member)
-    problems += network.remove(spec, str(orphan.home.path)) if spec.bridged else []
+    problems += network.remove(spec, str(orphan.home.path)) if isinstance(spec.network, Bridged) else []
     teardown.require_removed(problems)
     for place in orphan.places():
         contents = Inventory(place)
@@ -190,7 +191,7 @@ def _clean_up_former_place(home: Home, spec: Spec, former: str, progress: Progre
     faults.resume_all(home)
     teardown.stop_processes(home, progress, at_once=False)
     problems = wait_for_pod_removal(start_removing_pods(spec, Home.at(former), spec.node_names, even_if_gone=True))
-    if spec.bridged and not spec.rootless:
+    if isinstance(spec.network, HostBridge):
         problems += network.remove(spec, former)
     for problem in problems:
         progress.note(f"left behind by the cluster in {former}: {problem}")

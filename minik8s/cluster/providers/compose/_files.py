@@ -36,7 +36,7 @@ def write(directory: Path, spec: Spec) -> None:
     """Write the Compose files, and the ``.env`` with which ``docker compose`` works there for the user too."""
     texts = {
         "docker-compose.yml": (_TOP / "docker-compose.yml").read_text(),
-        ".env": "".join(f"{name}={value}\n" for name, value in spec.settings["compose"].items()),
+        ".env": "".join(f"{name}={value}\n" for name, value in spec.config.compose.items()),
     }
     for name, text in texts.items():
         statefile.write(directory / name, text.encode())
@@ -47,7 +47,7 @@ def write(directory: Path, spec: Spec) -> None:
 def write_control_plane(directory: Path, spec: Spec) -> None:
     """Write the file with the control plane's size and configured flags, and copy the files that those name."""
     document = plan.control_plane(spec)
-    for component in selection.CONTROL_PLANE if spec.sets_flags else ():
+    for component in selection.CONTROL_PLANE if spec.config.gives_flags else ():
         fields = _configure(directory, spec, component)
         for replica in (0, 1):
             document["services"].setdefault(f"{component}-{replica}", {}).update(fields)

@@ -13,6 +13,8 @@ from typing import Any
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.compose._containers import ONE_OFF, PROJECT, SERVICE, STAND_IN_SUFFIX, inspect_services
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose
 from minik8s.componentbase.host import programs, statefile
 
 #: Compose reads this file by itself, unless it is given others.
@@ -35,6 +37,13 @@ def compose_command() -> tuple[str, ...]:
             if version.code == 0 and not version.output.startswith("1."):  # some builds call themselves "dev"
                 return command
     return ()
+
+
+def variables_of(spec: Spec) -> dict[str, str]:
+    """Return the variables in a cluster's spec, not a copy: a :class:`Project` must see their later changes."""
+    layout = spec.layout
+    assert isinstance(layout, Compose)
+    return layout.variables
 
 
 def environment_of(container: Container) -> dict[str, str]:

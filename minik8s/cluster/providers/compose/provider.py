@@ -30,13 +30,22 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _rollout
 from minik8s.cluster.providers.compose import _files, _kubeconfig, provision, toolbox
 from minik8s.cluster.providers.compose._containers import SERVICE, STAND_IN_SUFFIX
-from minik8s.cluster.providers.compose._project import OVERRIDE, Container, Project, environment_of, mount_at
+from minik8s.cluster.providers.compose._project import (
+    OVERRIDE,
+    Container,
+    Project,
+    environment_of,
+    mount_at,
+    variables_of,
+)
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
 from minik8s.cluster.providers.orchestration import Edits
 from minik8s.cluster.state import inventory, origin, selection, target
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import ComposeNetwork
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile
 
@@ -63,7 +72,7 @@ class ComposeProvider(Provider):
             endpoint, _ = dockerhost.configured()
             self.project = Project(endpoint, Path(selection.clone()), {})
         else:
-            self.project = Project(spec.endpoint or dockerhost.DEFAULT, home.path / "compose", spec.settings["compose"])
+            self.project = Project(spec.endpoint or dockerhost.DEFAULT, home.path / "compose", variables_of(spec))
 
     @cached_property
     def spec(self) -> Spec:
@@ -74,13 +83,14 @@ class ComposeProvider(Provider):
         def named(kind: str) -> list[str]:
             return [service for service in services if re.fullmatch(rf"{kind}-\d+", service)]
 
-        spec = Spec(self.home.name, runtime="docker", endpoint=self.project.endpoint, bridged=False)
+        config = ClusterConfig()
+        config.compose = {"COMPOSE_PROJECT_NAME": self.project.name}
+        spec = Spec.create(self.home.name, ComposeNetwork(), config, runtime="docker", endpoint=self.project.endpoint)
         spec.etcd = 3 if len(named("etcd")) > 1 else 1
         spec.apiservers = len(named("apiserver")) or 1
-        spec.settings["compose"] = {"COMPOSE_PROJECT_NAME": self.project.name}
         for container in self.project.containers().values():
             if service_cidr := environment_of(container).get("SERVICE_CIDR"):
-                spec.settings["service-subnet"] = service_cidr
+                spec.config.service_subnet = service_cidr
         return plan.with_nodes(spec, named("node"))
 
     @property
@@ -240,13 +250,13 @@ class ComposeProvider(Provider):
             self.project.compose("build")
             return
         self.project.directory.mkdir(exist_ok=True)
-        self.spec.settings["compose"]["MK8S_IMAGE"] = _files.ensure_image(self.project, progress)
+        variables_of(self.spec)["MK8S_IMAGE"] = _files.ensure_image(self.project, progress)
         self.spec.save(self.home)
         _files.write(self.project.directory, self.spec)
 
     def write_flags(self) -> contextlib.ExitStack:
         undo = contextlib.ExitStack()
-        if self.spec.sets_flags:
+        if self.spec.config.gives_flags:
             file = self.project.directory / _files.CONTROL_PLANE
             undo.callback(statefile.write, file, file.read_bytes())
             _files.write_control_plane(self.project.directory, self.spec)

@@ -2,7 +2,6 @@
 
 import base64
 import os
-from dataclasses import replace
 from ipaddress import ip_network
 
 import orjson
@@ -15,12 +14,16 @@ from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers.compose import _files, _hostcopies, _snap
-from minik8s.cluster.providers.compose._project import Project, compose_command
+from minik8s.cluster.providers.compose._project import Project, compose_command, variables_of
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home, root, write
 from minik8s.cluster.state.spec import Spec, others
+from minik8s.cluster.state.variants import ComposeNetwork
 from minik8s.componentbase.host import system
 
 _EDIT = "change docker-compose.yml in a clone instead"
+#: Those that Compose can run.
+_SETTINGS = {ClusterConfig.kind.key, ClusterConfig.flags.key, ClusterConfig.replaced_flags.key}
 #: Endpoint -> its variable in the Compose file, and its preferred port.
 _PORTS = {
     "apiserver-0": ("MK8S_API_PORT", 6443),
@@ -46,7 +49,7 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
     _check(options)
     if stored:
         _check_changes(options, stored)
-        return replace(stored, settings=stored.settings | options.settings)
+        return stored.with_config(stored.config | options.config)
     _snap.require_readable(home.path)
     endpoint, _ = (options.endpoint, "") if options.endpoint else dockerhost.configured()
     if not endpoint.startswith("unix://"):
@@ -57,10 +60,10 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
     variables["MK8S_SUBNET_PREFIX"] = os.environ.get("MK8S_SUBNET_PREFIX") or _free_subnet(project)
     if socket := os.environ.get("MK8S_DOCKER_SOCKET") or _rootless_socket(project):
         variables["MK8S_DOCKER_SOCKET"] = socket
-    sizes = (options.nodes or 1, options.etcd or 1, options.apiservers or 1)
-    return Spec(
-        home.name, *sizes, "docker", endpoint, bridged=False, settings={**options.settings, "compose": variables}
-    )
+    config = options.config.copy()
+    config.compose = variables
+    size = {"nodes": options.nodes or 1, "etcd": options.etcd or 1, "apiservers": options.apiservers or 1}
+    return Spec.create(home.name, ComposeNetwork(), config, runtime="docker", endpoint=endpoint, **size)
 
 
 def _check(options: UpOptions) -> None:
@@ -72,10 +75,10 @@ def _check(options: UpOptions) -> None:
         "--subnet: set MK8S_SUBNET_PREFIX": options.subnet,
         "--layout or --upstream": options.layout or options.upstream,
         "--kubernetes-version: use --provider supervisor, on Linux": options.kubernetes_version is not None,
-        "hollow nodes": options.hollow_nodes is not None or options.has_hollow_settings,
-        f"--listen or --faults: {_EDIT}": set(options.settings) - {"kind", "flags", "replaced-flags"},
+        "hollow nodes": options.hollow_nodes is not None or options.config.uses_hollow_nodes,
+        f"--listen or --faults: {_EDIT}": options.config.keys() - _SETTINGS,
     }
-    for arguments in options.settings.get("flags", {}).values():
+    for arguments in options.config.flags.values():
         flagfiles.pack(arguments)  # raises if a file is missing
         unsupported |= {f"{argument}: {_EDIT}": flagfiles.stays_on_machine(argument) for argument in arguments}
     for feature, is_requested in unsupported.items():
@@ -128,7 +131,7 @@ def choose_ports(options: UpOptions, home: Home, spec: Spec) -> None:
         taken.discard(options.api_port)
     for endpoint, (variable, preferred) in _PORTS.items():
         spec.ports[endpoint] = ports.choose(spec.ports.get(endpoint, preferred), taken)
-        spec.settings["compose"][variable] = str(spec.ports[endpoint])
+        variables_of(spec)[variable] = str(spec.ports[endpoint])
         taken.add(spec.ports[endpoint])
 
 
