@@ -62,6 +62,8 @@ class Supervisor:
         self._planner = planner
         self._api_ready: Callable[[], bool] = lambda: False
         self.managed: dict[str, ManagedProcess] = {}
+        #: Why each add-on that is needed could not be added to the managed processes.
+        self.start_failures: dict[str, str] = {}
         self.stopping = False
         self._gate_closed_at = 0.0
         #: The data of each key is the function to call when its descriptor is readable.
@@ -240,7 +242,12 @@ class Supervisor:
     def status(self) -> dict[str, Any]:
         now = time.monotonic()
         rows = [entry.status(now) for entry in self.managed.values()]
-        return {"pid": os.getpid(), "processes": rows, "code_changed": zygote.LOADED.has_changed()}
+        return {
+            "pid": os.getpid(),
+            "processes": rows,
+            "code_changed": zygote.LOADED.has_changed(),
+            "start_failures": self.start_failures,
+        }
 
     # -- stopping --
 

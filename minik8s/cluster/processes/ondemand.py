@@ -58,6 +58,7 @@ class Supervisor(Protocol):
 
     selector: selectors.DefaultSelector
     chores: dict[Callable[[], float], float]
+    start_failures: dict[str, str]
 
     def reload(self) -> None: ...
 
@@ -199,8 +200,7 @@ class OnDemandStarter:
         """Stop the processes that have not been needed for long enough. Return the seconds until the next check."""
         for name in sorted(self._requested & set(gateway.TRIGGERS.values())):
             try:
-                unused = all(_is_empty(self._home, path) for path, wanted in gateway.TRIGGERS.items() if wanted == name)
-                self._unused[name] = self._unused.get(name, 0) + 1 if unused else 0
+                self._unused[name] = self._unused.get(name, 0) + 1 if self._is_unused(name) else 0
                 if self._unused[name] >= _UNUSED_CHECKS:
                     self._log(f"stopping {name}: no object needs it any more")
                     self._requested.discard(name)
@@ -211,6 +211,9 @@ class OnDemandStarter:
             gc.collect()  # each request leaves its parser in a cycle, and automatic collection is off here
         return _CHECK_SECONDS
 
+    def _is_unused(self, name: str) -> bool:
+        return all(_is_empty(self._home, path) for path, wanted in gateway.TRIGGERS.items() if wanted == name)
+
     def _open_watches(self) -> float:
         """Open the watches in ``gateway.TRIGGERS`` that are not open and whose process has not been started.
 
@@ -220,6 +223,8 @@ class OnDemandStarter:
             path for path, name in gateway.TRIGGERS.items() if name not in self._requested and path not in self._watches
         ]
         with contextlib.suppress(ClusterError):
+            for name in list(filter(self._is_unused, self._supervisor.start_failures)):
+                del self._supervisor.start_failures[name]
             for path in missing:
                 self._watch(path)
         return _RETRY_DELAY if any(path not in self._watches for path in missing) else _IDLE_DELAY
@@ -279,7 +284,9 @@ class OnDemandStarter:
             self._requested.add(name)
             self._unused[name] = 0
             self._supervisor.reload()
+            self._supervisor.start_failures.pop(name, None)
         except Exception as error:  # a failure here must not take down the cluster
             self._requested.discard(name)
+            self._supervisor.start_failures[name] = str(error) or type(error).__name__
             self._log(f"{name} cannot be started: {error}")
             self._supervisor.chores[self._open_watches] = time.monotonic() + _FAILED_START_DELAY

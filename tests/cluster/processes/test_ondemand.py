@@ -35,7 +35,7 @@ def test_process_stops_after_enough_checks_in_a_row_without_an_object(cluster, n
             starter._stop_unused()
         return "ingress" in running
 
-    supervisor = SimpleNamespace(chores={}, reload=reload)
+    supervisor = SimpleNamespace(chores={}, start_failures={}, reload=reload)
     starter.begin(supervisor)
     starter._start("ingress")
     assert runs_after(4)
@@ -48,6 +48,26 @@ def test_process_stops_after_enough_checks_in_a_row_without_an_object(cluster, n
     assert starter._open_watches in supervisor.chores
     starter._start("ingress")
     assert runs_after(4)
+
+
+@pytest.mark.parametrize("ending", ["it starts", "nothing needs it"])
+def test_a_failed_start_is_reported_until(cluster, monkeypatch, ending):
+    monkeypatch.setattr(ondemand.gateway, "ensure", Mock(side_effect=[OSError("no route"), None]))
+    monkeypatch.setattr(ondemand, "_is_empty", lambda home, path: False)
+    supervisor = SimpleNamespace(chores={}, start_failures={}, reload=Mock())
+    starter = ondemand.OnDemandStarter(cluster.home, print)
+    starter._watch = Mock()
+    starter.begin(supervisor)
+    starter._start("ingress")
+    starter._open_watches()
+    assert supervisor.start_failures == {"ingress": "no route"}
+
+    if ending == "it starts":
+        starter._start("ingress")
+    else:
+        monkeypatch.setattr(ondemand, "_is_empty", lambda home, path: True)
+        starter._open_watches()
+    assert not supervisor.start_failures
 
 
 def test_a_starting_server_is_polled_on_one_connection(monkeypatch):

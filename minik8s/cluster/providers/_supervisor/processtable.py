@@ -30,6 +30,10 @@ async def rows(
         return down_row(name, _address(process, spec), supervised.get(name, {}))
 
     table = await asyncio.gather(*map(probe, processes))
+    listed = {"guard", *(process.name for process in processes)}
+    for name, supervision in supervised.items():
+        if name not in listed and supervision.get("failures"):  # an add-on between two attempts
+            table.append(down_row(name, "", supervision))
     if supervisor := pidfile.running(home, "supervisor"):
         table.append(row("supervisor", supervisor, "", "ok" if supervised else "no answer"))
     if guard := pidfile.running(home, "guard"):
@@ -71,4 +75,6 @@ def _supervised(home: Home, problems: list[str]) -> dict[str, dict[str, Any]]:
         return {}
     if loadedcode.is_outdated(reply) and any(row.get("failures") for row in reply["processes"]):
         problems.append(loadedcode.advice(home.name))
+    for name, reason in reply.get("start_failures", {}).items():
+        problems.append(f"the add-on {name} is needed, but cannot be started: {reason}")
     return {row["name"]: row for row in reply["processes"]}
