@@ -6,7 +6,7 @@ import re
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ResourceClient
+from minik8s.kubeclient import Informer, ResourceClient
 
 log = logging.getLogger(__name__)
 _GROUP = "certificates.k8s.io"
@@ -25,6 +25,14 @@ class CSRApprovingController(BaseController):
         self.api = self.client.resource(f"{_GROUP}/v1", "certificatesigningrequests")
         self.reviews = self.client.resource("authorization.k8s.io/v1", "subjectaccessreviews")
         self.requests.on_any(lambda request: self.queue.add(request["metadata"]["name"]))
+        known_nodes: Informer[v1.Node] = self.watch("v1", "nodes")
+        known_nodes.on(update=self._node_changed)
+
+    def _node_changed(self, old: v1.Node, new: v1.Node) -> None:
+        """A machine that joins again waits for its Node to stop being Ready."""
+        if meta.condition_is_true(old, "Ready") and not meta.condition_is_true(new, "Ready"):
+            for request in self.requests.list():
+                self.queue.add(meta.name(request))
 
     async def reconcile(self, key: str) -> None:
         request = self.requests.get(key)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 
 import pytest
 
@@ -68,6 +69,17 @@ async def test_csr_for_a_just_ready_node_is_not_approved_despite_a_stale_cache(c
     for odd in ("just-now,spec.unschedulable=false", "=just-now", "just-now\\"):
         assert not await loop._node_is_ready(f"system:node:{odd}")
     await nodes.delete("just-now")
+
+
+async def test_csrs_are_checked_again_when_a_node_stops_being_ready(context: Context) -> None:
+    loop = CSRApprovingController(context)
+    queued: list[str] = []
+    loop.requests = SimpleNamespace(list=lambda: [{"metadata": {"name": "pending"}}])
+    loop.queue = SimpleNamespace(add=queued.append)
+    ready, silent = ({"status": {"conditions": [{"type": "Ready", "status": word}]}} for word in ("True", "Unknown"))
+    for old, new in ((silent, ready), (ready, ready), (ready, silent), (silent, silent)):
+        loop._node_changed(old, new)
+    assert queued == ["pending"]
 
 
 @pytest.mark.parametrize("heard", ["late", "never"])
