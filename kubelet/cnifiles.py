@@ -15,7 +15,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux import mountpoints, syscalls
 
 CONFIGURATIONS = "/etc/cni/net.d"
 PROGRAMS = "/opt/cni/bin"
@@ -103,16 +103,8 @@ def enter(directory: Path, mounts: Mapping[str, str], shared: Path | None = None
         trees[_MACHINE] = clone("/")
         trees |= {target: clone(source) for target, source in sorted(mounts.items()) if os.path.exists(source)}
         for target, tree in (trees | shared_trees).items():
-            _make_mount_point(target, is_directory=os.path.isdir(tree))
+            mountpoints.make(target, is_directory=os.path.isdir(tree))
             syscalls.move_mount(tree, target)
-
-
-def _make_mount_point(target: str, *, is_directory: bool) -> None:
-    if is_directory:
-        os.makedirs(target, exist_ok=True)
-    elif not os.path.exists(target):
-        os.makedirs(os.path.dirname(target), exist_ok=True)
-        Path(target).touch()
 
 
 def _link_machine_entries(own: Path, parent: str) -> None:

@@ -1,7 +1,6 @@
 """Waits until the manifests of ``mk8s up -f`` are running, and prints the URLs of their Services and Ingresses."""
 
 import asyncio
-import time
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +11,7 @@ from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.ownership import stranger_at
 from minik8s.cluster.state.variants import Compose
+from minik8s.componentbase import wait
 from minik8s.kubeclient import Client, Config
 
 if TYPE_CHECKING:
@@ -134,11 +134,10 @@ async def _load_balancer_ingress(
     client: Client, api_version: str, plural: str, name: str, namespace: str, deadline: Deadline
 ) -> dict[str, Any]:
     """Wait for an entry of ``status.loadBalancer.ingress`` that has an IP address. Return an empty dict on timeout."""
-    latest = time.monotonic() + _ADDRESS_TIMEOUT
-    while True:
+    async for _ in wait.AsyncAttempts(_ADDRESS_TIMEOUT):
         obj = await client.resource(api_version, plural).get(name, namespace)
         entries = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
         entry = next((entry for entry in entries if entry.get("ip")), None)
-        if entry or deadline.expired or time.monotonic() > latest:
+        if entry or deadline.expired:
             return entry or {}
-        await asyncio.sleep(0.05)
+    return {}

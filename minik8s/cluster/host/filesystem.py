@@ -19,7 +19,7 @@ from typing import NamedTuple, TypeVar
 
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
-from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux import mountpoints, syscalls
 from minik8s.componentbase.linux.privileges import has_root
 
 _T = TypeVar("_T")
@@ -113,7 +113,7 @@ def refurnish(namespace: str, sources: list[str], furnish: Callable[[], None]) -
             mount("", _MACHINE, flags=syscalls.MS_PRIVATE)
             for source, tree in trees.items():
                 target = _MACHINE + source
-                _make_mount_point(target, is_directory=os.path.isdir(tree))
+                mountpoints.make(target, is_directory=os.path.isdir(tree))
                 syscalls.move_mount(tree, target, action="move_mount")
                 mount("", target, flags=syscalls.MS_PRIVATE)
             furnish()
@@ -231,16 +231,8 @@ def _mount_kernel() -> None:
     _make_directory(Path("/run/lock"), 0o1777)
 
 
-def _make_mount_point(target: str, *, is_directory: bool) -> None:
-    if is_directory:
-        os.makedirs(target, exist_ok=True)
-    elif not os.path.exists(target):
-        os.makedirs(os.path.dirname(target), exist_ok=True)
-        Path(target).touch()
-
-
 def _bind(source: str, target: str, *, readonly: bool) -> None:
-    _make_mount_point(target, is_directory=os.path.isdir(source))
+    mountpoints.make(target, is_directory=os.path.isdir(source))
     # A remount does not reach submounts, so a read-only mount leaves them out.
     mount(source, target, flags=syscalls.MS_BIND if readonly else syscalls.MS_BIND | syscalls.MS_REC)
     if readonly:

@@ -3,22 +3,19 @@
 The netlink requests are encoded by hand. Layouts: linux/netfilter/nfnetlink_conntrack.h.
 """
 
-import errno
-import os
+import contextlib
 import socket
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 
-from minik8s.componentbase.linux.netlink import ACK, DUMP, NESTED, REQUEST, attribute, attribute_list, attributes
+from minik8s.componentbase.linux.netlink import DUMP, NESTED, Netlink, attribute, attribute_list, attributes
 
 _NETLINK_NETFILTER = 12
 _CTNETLINK = 1 << 8
 
 _GET = _CTNETLINK | 1
 _DELETE = _CTNETLINK | 2
-_NLMSG_ERROR = 2
-_NLMSG_DONE = 3
 
 _CTA_TUPLE_ORIG = 1
 _CTA_TUPLE_REPLY = 2
@@ -33,9 +30,7 @@ _CTA_PROTO_SRC_PORT = 2
 _CTA_PROTO_DST_PORT = 3
 
 _TIMEOUT = 5
-_RECEIVE_BYTES = 1 << 16
 
-_HEADER = struct.Struct("=IHHII")
 _FAMILY = struct.Struct("=BBH")
 
 _Address = tuple[str, int]
@@ -57,22 +52,13 @@ class Flow:
     key: bytes
 
 
-class Conntrack:
+class Conntrack(Netlink):
     """A netlink client for this network namespace's conntrack table, for one IP family (4 or 6). Needs root."""
 
     def __init__(self, family: int = 4) -> None:
+        super().__init__(_NETLINK_NETFILTER)
         self._family = _FAMILY.pack(socket.AF_INET if family == 4 else socket.AF_INET6, 0, 0)
-        self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
         self._socket.settimeout(_TIMEOUT)
-
-    def __enter__(self) -> "Conntrack":
-        return self
-
-    def __exit__(self, *exc: object) -> None:
-        self.close()
-
-    def close(self) -> None:
-        self._socket.close()
 
     def original_udp_addresses(self, client: _Address, server: _Address) -> tuple[_Address, _Address]:
         return self.original_addresses(socket.IPPROTO_UDP, client, server)
@@ -88,7 +74,7 @@ class Conntrack:
         protocol += attribute(_CTA_PROTO_SRC_PORT, server[1].to_bytes(2))
         protocol += attribute(_CTA_PROTO_DST_PORT, client[1].to_bytes(2))
         reply = attribute(_CTA_TUPLE_IP | NESTED, addresses) + attribute(_CTA_TUPLE_PROTO | NESTED, protocol)
-        entry = next(self._request(_GET, 0, self._family + attribute(_CTA_TUPLE_REPLY | NESTED, reply)))
+        [(_, entry)] = self._request(_GET, 0, self._family + attribute(_CTA_TUPLE_REPLY | NESTED, reply), "conntrack")
         original = next(value for kind, value in attribute_list(entry[_FAMILY.size :]) if kind == _CTA_TUPLE_ORIG)
         parts = attributes(original)
         ips = attributes(parts[_CTA_TUPLE_IP])
@@ -97,36 +83,13 @@ class Conntrack:
         return source, (socket.inet_ntoa(ips[_CTA_IP_V4_DST]), int.from_bytes(ports[_CTA_PROTO_DST_PORT]))
 
     def udp_flows(self) -> list[Flow]:
-        flows = (_flow(body[_FAMILY.size :]) for body in self._request(_GET, DUMP, self._family))
+        flows = (_flow(body[_FAMILY.size :]) for _, body in self._request(_GET, DUMP, self._family, "conntrack"))
         return [flow for flow in flows if flow is not None]
 
     def forget(self, flow: Flow) -> None:
         """Delete a flow's conntrack entry; an entry that is already gone is not an error."""
-        body = self._family + flow.key
-        try:
-            for _ in self._request(_DELETE, ACK, body):
-                pass
-        except OSError as error:
-            if error.errno != errno.ENOENT:
-                raise
-
-    def _request(self, kind: int, flags: int, body: bytes) -> Iterator[bytes]:
-        """Send a netlink request and yield the body of each reply message."""
-        self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, REQUEST | flags, 1, 0) + body)
-        while True:
-            data = self._socket.recv(_RECEIVE_BYTES)
-            while data:
-                length, reply_kind, _, _, _ = _HEADER.unpack_from(data)
-                content = data[_HEADER.size : length]
-                if reply_kind == _NLMSG_DONE:
-                    return
-                if reply_kind == _NLMSG_ERROR:
-                    code = -int(struct.unpack_from("=i", content)[0])
-                    if code:
-                        raise OSError(code, f"conntrack: {os.strerror(code)}")
-                    return
-                yield content
-                data = data[length + (-length % 4) :]  # messages are padded to four bytes
+        with contextlib.suppress(FileNotFoundError):
+            self._request(_DELETE, 0, self._family + flow.key, "conntrack")
 
 
 def _address(addresses: Mapping[int, bytes], ipv4_kind: int, ipv6_kind: int) -> str:
