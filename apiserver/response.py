@@ -50,13 +50,6 @@ class Response:
         self.body = yamlwriter.dump(orjson.loads(whole(self.body))).encode()
         self.content_type = b"application/yaml"
 
-    def to_protobuf(self) -> None:
-        """Re-encode the JSON body as protobuf."""
-        from minik8s.apiserver.protobuf.encode import encode_body  # loaded on first use
-
-        self.body = encode_body(orjson.loads(whole(self.body)))
-        self.content_type = PROTOBUF
-
     async def send(self, request: Request) -> None:
         body = self.body
         headers = [self.caching, (b"content-type", self.content_type), *request.flow_headers, *self.headers]

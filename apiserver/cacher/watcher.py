@@ -324,11 +324,6 @@ class Watcher:
         if self._wake is not None and not self._wake.done():
             self._wake.set_result(None)
 
-    def put_added(self, entry: Entry) -> None:
-        """Queue a synthetic ADDED event for an object that existed when the watch started."""
-        self.put(self._representation.event("ADDED", entry.body))
-        self._representation = self._representation.following
-
     def put_bookmark(self, revision: int, *, initial_events_end: bool = False) -> None:
         """Queue a BOOKMARK event, which tells the client that it has seen everything up to ``revision``."""
         self.put(self._representation.bookmark(revision, initial_events_end))

@@ -35,6 +35,11 @@ class Form(NamedTuple):
 PLAIN = Form()
 
 
+def require_acceptable(accept: str, *, collection: bool = False, table: bool = True) -> None:
+    """Raise 406 if :func:`negotiate` would. A write calls this before it stores anything."""
+    negotiate(accept, collection=collection, table=table)
+
+
 def negotiate(
     accept: str, *, collection: bool, stream: bool = False, table: bool = True, resource: Resource | None = None
 ) -> Form:

@@ -11,7 +11,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_json, parse_yaml
 from minik8s.apiserver.admission.chain import Chain
-from minik8s.apiserver.encoding.negotiation import negotiate
+from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import create_object, object_response, set_namespace
@@ -42,7 +42,7 @@ async def apply(
     - ``check_create``: authorizes creating a missing object; if None, a missing object is a 404.
     """
     info = request.info
-    negotiate(request.header(b"accept"), collection=False)
+    require_acceptable(request.header(b"accept"))
     options = decode.options(request, applying=True)
     config = await read_configuration(request, options)
     key = endpoint.key(info.namespace, info.name)
@@ -51,7 +51,7 @@ async def apply(
     async def modify(current: Object) -> Object:
         del request.warnings[warning_count:]  # from an attempt that lost a race
         new = await sliced(_merge, request, endpoint, current, config, options)
-        return await admitted_update(request, endpoint, chain, new, current, prepare, options, owned=True)
+        return await admitted_update(request, endpoint, chain, new, current, prepare, options, has_managed_fields=True)
 
     for attempt in range(_ATTEMPTS):
         try:

@@ -7,7 +7,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Chain
 from minik8s.apiserver.encoding.gojson import escape_like_go
-from minik8s.apiserver.encoding.negotiation import negotiate
+from minik8s.apiserver.encoding.negotiation import negotiate, require_acceptable
 from minik8s.apiserver.encoding.pieces import whole
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
@@ -26,7 +26,7 @@ _SYSTEM_FIELDS = ("creationTimestamp", "uid", "deletionTimestamp", "deletionGrac
 
 
 async def create(request: Request, endpoint: Endpoint, chain: Chain, lease: int = 0) -> Response:
-    negotiate(request.header(b"accept"), collection=False)  # raises 406 now, before anything is stored
+    require_acceptable(request.header(b"accept"))
     options = decode.options(request)
     obj = endpoint.to_stored(await decode.read(request, endpoint.resource, options.validation))
     created = await create_object(request, endpoint, chain, obj, options, lease=lease)

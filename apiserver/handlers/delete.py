@@ -14,7 +14,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json, parse_yaml
 from minik8s.apiserver.admission.chain import Attributes, Chain
-from minik8s.apiserver.encoding.negotiation import negotiate
+from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response
@@ -68,7 +68,7 @@ _WORKERS = 16
 
 async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response:
     info = request.info
-    negotiate(request.header(b"accept"), collection=False)
+    require_acceptable(request.header(b"accept"))
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)
@@ -82,7 +82,7 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
 async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) -> Response:
     """Delete the selected objects and respond with their list, as upstream does."""
     info = request.info
-    negotiate(request.header(b"accept"), collection=True)
+    require_acceptable(request.header(b"accept"), collection=True)
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)

@@ -20,7 +20,7 @@ from minik8s.apimachinery.schema import (
     schema_for,
 )
 from minik8s.apiserver.admission.chain import Chain
-from minik8s.apiserver.encoding.negotiation import negotiate
+from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response, set_namespace
@@ -54,7 +54,7 @@ async def patch_object(
         from minik8s.apiserver.handlers import apply  # many servers never see an apply
 
         return await apply.apply(request, endpoint, chain, prepare, lease, check_create)
-    negotiate(request.header(b"accept"), collection=False)
+    require_acceptable(request.header(b"accept"))
     options = decode.options(request)
     parsed_patch = await read_patch(request, schema_for(endpoint.resource), options)
     key = endpoint.key(info.namespace, info.name)

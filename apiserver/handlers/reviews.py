@@ -14,7 +14,7 @@ from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization import Action
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.encoding.negotiation import negotiate
+from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.handlers import _review_selectors, decode
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
@@ -29,7 +29,7 @@ async def create(request: Request, context: Context) -> Response:
     evaluate = _EVALUATORS.get(resource.kind)
     if evaluate is None:
         raise errors.method_not_supported(resource, "create")
-    negotiate(request.header(b"accept"), collection=False, table=False)
+    require_acceptable(request.header(b"accept"), table=False)
     options = decode.options(request)
     review = await decode.read(request, resource, options.validation)
     metadata = review.setdefault("metadata", {})

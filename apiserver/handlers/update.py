@@ -6,7 +6,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Chain
-from minik8s.apiserver.encoding.negotiation import negotiate
+from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import create_object, dedup_owner_references, object_response, set_namespace
@@ -39,7 +39,7 @@ async def update(
       object is a 404.
     """
     info = request.info
-    negotiate(request.header(b"accept"), collection=False)
+    require_acceptable(request.header(b"accept"))
     options = decode.options(request)
     key = endpoint.key(info.namespace, info.name)
 
@@ -85,18 +85,18 @@ async def admitted_update(
     prepare: Prepare | None,
     options: Options,
     *,
-    owned: bool = False,
+    has_managed_fields: bool = False,
 ) -> Object:
     """Check the resourceVersion of an updated object, default it, update its ``managedFields``, and run admission and
     validation. Return the object to store.
 
-    ``owned`` means that ``managedFields`` are already set, by a server-side apply or a write to ``/scale``.
+    A server-side apply or a write to ``/scale`` already ``has_managed_fields``.
     """
     strategy = endpoint.strategy
     info = request.info
     _check_version(endpoint, new, current)
     await sliced(strategy.default, new)
-    if not owned:
+    if not has_managed_fields:
         new = await sliced(endpoint.with_managed_fields, current, new, options.manager, info.subresource)
     attributes = Attributes(
         "UPDATE", endpoint.resource, new, current, request.user,
@@ -112,7 +112,7 @@ async def admitted_update(
         request.warnings += await sliced(strategy.warnings, new, current)
 
     # A PUT or an apply states the whole object. A patch or a subresource's write sets only what it changes.
-    partial = bool(info.subresource) or (info.verb == "patch" and not owned)
+    partial = bool(info.subresource) or (info.verb == "patch" and not has_managed_fields)
     request.warnings += unsupported.warnings(
         endpoint.resource, new, current if partial else None, status=info.subresource == "status"
     )

@@ -50,7 +50,8 @@ def _clean(node: Any) -> Any:
         return node
     cleaned: dict[str, Any] = {}
     for key, value in node.items():
-        if key == "description":
+        forbids_other_fields = key == "additionalProperties" and value is False
+        if key == "description" or forbids_other_fields:
             continue
         if key == "$ref":
             cleaned[key] = value.rpartition("/")[2]
@@ -61,7 +62,7 @@ def _clean(node: Any) -> Any:
             cleaned[key] = {name: _clean(schema) for name, schema in value.items()}
             for name in ("apiVersion", "kind"):
                 cleaned[key].get(name, {}).pop("enum", None)
-        elif key not in ("$schema", "additionalProperties") or value is not False:
+        else:
             cleaned[key] = _clean(value)
     return cleaned
 

@@ -6,7 +6,7 @@ An object and a list's item are both field 2 of what contains them (``runtime.Un
 
 import base64
 import functools
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -15,7 +15,7 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encoding.gojson import escape_like_go
 from minik8s.apiserver.protobuf._memo import Memo
-from minik8s.apiserver.protobuf._wire import DOUBLE, EXTENSIONS, FIXED64, SCHEMA
+from minik8s.apiserver.protobuf._wire import DOUBLE, EXTENSIONS, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
 from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS, fields_of, message_name
 from minik8s.componentbase.flags import duration
 from minik8s.componentbase.preemption import checkpoint, checkpointed
@@ -70,13 +70,6 @@ def encode_event(event_type: str, body: bytes) -> bytes:
     return (len(head) + len(body)).to_bytes(4, "big") + head + body
 
 
-async def encode_events(lines: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Convert a stream of JSON watch events, one per line, to protobuf frames."""
-    async for chunk in lines:
-        for event in map(orjson.loads, chunk.splitlines()):
-            yield encode_event(event["type"], encode_body(event["object"]))
-
-
 class _Heads(dict[int, bytes]):
     """Maps an integer to a field's tag followed by that integer, which is the field's value or its length."""
 
@@ -95,7 +88,12 @@ _heads = functools.cache(_Heads)
 
 def _length_heads(number: int) -> _Heads:
     """Return the heads of the length-delimited field ``number``."""
-    return _heads(number << 3 | 2)
+    return _heads(number << 3 | LENGTH_DELIMITED)
+
+
+def _integer_writer(number: int) -> Write:
+    """Return the encoder of the varint field ``number``. Its head is the whole field, so a look-up encodes it."""
+    return _heads(number << 3 | VARINT).__getitem__
 
 
 _FIRST_FIELD = _length_heads(1)
@@ -158,7 +156,7 @@ def _fields(message: str) -> dict[str, _Field]:
         elif label == "map":
             fields[name] = (None, _map_writer(number, kind))
         elif kind in _INTEGERS:
-            fields[name] = (None, _heads(number << 3).__getitem__)
+            fields[name] = (None, _integer_writer(number))
         elif kind == "double":
             fields[name] = (None, _double_writer(number))
         else:
@@ -181,8 +179,8 @@ def _double_writer(number: int) -> Write:
 
 def _repeated_writer(number: int, kind: str) -> Write:
     if kind in _INTEGERS:
-        values = _heads(number << 3)
-        return lambda items: b"".join([values[item] for item in items])
+        write_integer = _integer_writer(number)
+        return lambda items: b"".join(map(write_integer, items))
     heads = _length_heads(number)
     encode = _writer(kind)
 

@@ -6,10 +6,12 @@ name starts with is first imported. Module names omit ``minik8s.``; only the las
     module    controllers.claims                  controllers.controller_ref
     name      apiserver.audit.event:Story         apiserver.audit.event:AuditContext
     member    kubelet.pods.runner:Pod.carry_out   sync_pod
+    member    apiserver.response:Response.old     compat.legacy.apiserver:Response.old
     argument  cluster.up:wait.patience            timeout
 
-An ``argument`` row names a function, a method, or a class for its constructor. Every process imports this module,
-container shims included, so it imports next to nothing.
+A ``member`` row with a module on its right side takes a method from there. An ``argument`` row names a function, a
+method, or a class for its constructor. Every process imports this module, container shims included, so it imports next
+to nothing.
 """
 
 from __future__ import annotations
@@ -111,7 +113,7 @@ class _PatchingLoader:
             *path, last = old.split(".")
             owner = module if len(path) == 1 else getattr(module, path[0])
             if kind == "member":
-                setattr(getattr(owner, path[-1]), last, _Member(new))
+                setattr(getattr(owner, path[-1]), last, _MovedMethod(new) if ":" in new else _Member(new))
             else:
                 _alias_argument(owner, path[-1], last, new)
         if names:
@@ -131,6 +133,20 @@ class _Member:
 
     def __set__(self, instance: object, value: object) -> None:
         setattr(instance, self._name, value)
+
+
+class _MovedMethod:
+    """A descriptor for a method that another module's class defines. That module is imported at the first use."""
+
+    __slots__ = ("_place",)
+
+    def __init__(self, place: str) -> None:
+        self._place = place
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        module, _, path = self._place.partition(":")
+        holder, name = path.split(".")
+        return getattr(getattr(import_module(_PREFIX + module), holder), name).__get__(instance, owner)
 
 
 def _alias_names(module: ModuleType, names: dict[str, str]) -> None:

@@ -24,6 +24,10 @@ class Waiter:
     async def create(cls, timeout):
         return cls(timeout)
 
+class Former:
+    def twice(self):
+        return 2 * self.timeout
+
 if __name__ == "__main__":
     print("ran as a program")
 """
@@ -32,6 +36,7 @@ module sample.old sample.new
 name sample.new:Patient sample.new:Waiter
 member sample.new:Waiter.patience timeout
 member sample.new:Waiter.carry_out run
+member sample.new:Waiter.twice sample.new:Former.twice
 argument sample.new:Waiter.patience timeout
 argument sample.new:Waiter.create.patience timeout
 """
@@ -62,6 +67,7 @@ async def test_old_members_and_keywords_reach_the_new_ones():
     cls = importlib.import_module("minik8s.sample.new").Waiter
     waiter = cls(patience=2)
     assert (waiter.timeout, waiter.patience, waiter.carry_out()) == (2, 2, 2)
+    assert waiter.twice() == cls.twice(waiter) == 4
     waiter.patience = 3
     assert waiter == cls(3) == await cls.create(patience=3) == dataclasses.replace(cls(), patience=3)
 

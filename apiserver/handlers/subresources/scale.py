@@ -132,7 +132,9 @@ async def _write(
         if endpoint.resource.definition is None:
             _validate(endpoint.resource, scale, metadata)
         metadata["resourceVersion"] = scale["metadata"].get("resourceVersion") or metadata["resourceVersion"]
-        return await admitted_update(request, endpoint, context.admission, new, current, None, options, owned=True)
+        return await admitted_update(
+            request, endpoint, context.admission, new, current, None, options, has_managed_fields=True
+        )
 
     key = endpoint.key(info.namespace, info.name)
     updated = await commit.update(endpoint, key, info.name, modify, dry_run=options.dry_run)

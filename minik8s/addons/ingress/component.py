@@ -65,7 +65,8 @@ async def run(options: Options, world: World = MACHINE) -> None:
         async def serve_gateways() -> None:
             """Run the Gateway controller once the Gateway API CRDs are installed."""
             if options.gateway_pool:
-                await wait_established(client, f"httproutes.{GROUP}")  # the last that we read of the standard manifest
+                # HTTPRoute is installed last of the CRDs that we need.
+                await wait_established(client, f"httproutes.{GROUP}")
             else:
                 await asyncio.Event().wait()
             gateways = GatewayController(

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from minik8s.addons.ingress import heads
-from minik8s.addons.ingress._callbacks import HeadCallbacks
 from minik8s.addons.ingress._frontproxy import TrustedProxies
 from minik8s.addons.ingress._parser import CHUNKED, REQUESTS, Parser, request_line
 from minik8s.addons.ingress.actions import DirectResponse, RouteAction, changed
@@ -72,7 +71,7 @@ class ProxyState:
         return any(isinstance(c, ClientProtocol) and c.busy for c in self.connections)
 
 
-class ClientProtocol(HeadCallbacks, asyncio.Protocol):
+class ClientProtocol(asyncio.Protocol):
     """An HTTP/1.1 connection from a client to the proxy.
 
     ``find`` returns the backend or action for each request. ``scheme`` and ``port`` are those of the listener that

@@ -7,7 +7,6 @@ from functools import cache
 from typing import Any, Protocol
 
 from minik8s.addons.ingress import heads
-from minik8s.addons.ingress._callbacks import HeadCallbacks
 from minik8s.addons.ingress._parser import CHUNKED, RESPONSES, UNTIL_CLOSE, Parser, status_line
 from minik8s.addons.ingress.actions import Timeouts, changed
 from minik8s.addons.ingress.backends import Address
@@ -34,7 +33,7 @@ class Expiring(Protocol):
     def expire(self) -> None: ...
 
 
-class BackendProtocol(HeadCallbacks, asyncio.Protocol):
+class BackendProtocol(asyncio.Protocol):
     """An HTTP/1.1 connection from the proxy to a backend endpoint. It carries one exchange at a time."""
 
     def __init__(self, pool: "Pool", endpoint: Address, tls: bool = False) -> None:
