@@ -23,7 +23,7 @@ async def create(session: Session, text: str, namespace: str) -> list[dict[str, 
     objects = list(manifests.parse(text.encode(), "the YAML"))
     if not objects:
         raise CliError("the YAML holds no object")
-    vars(session).pop("mapper", None)  # it discovers kinds only once, and the gateway runs for long
+    session.forget_discovery()  # the gateway runs for long
     new_kinds = set()  # defined by CRDs in this text, so their objects cannot have a dry run
     for obj in objects:
         if missing := manifests.missing_type(obj):

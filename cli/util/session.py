@@ -127,6 +127,10 @@ class Session:
         folder = os.environ.get("KUBECACHEDIR", "") if "cache-dir" not in self.options.given else self.options.cache_dir
         return RESTMapper(self.client, DiscoveryCache(folder or os.path.expanduser("~/.kube/cache"), self.config))
 
+    def forget_discovery(self) -> None:
+        """Have the next use of :attr:`mapper` discover the kinds again."""
+        vars(self).pop("mapper", None)
+
     def _warn(self, header: str) -> None:
         from minik8s.cli.util.warnings import print_warnings
 

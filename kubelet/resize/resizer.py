@@ -127,7 +127,9 @@ class Resizer:
 
     async def _check_memory_usage(self, running: ContainerStatus, limit: int) -> None:
         """Raise RuntimeServiceError if the container uses more than ``limit`` (0: none), which would get it killed."""
-        for stats in await self._runtime.list_container_stats() if limit else ():
+        if not limit:
+            return
+        for stats in await self._runtime.list_container_stats():
             usage = stats.memory_working_set_bytes
             if stats.id == running.id and usage >= limit:
                 raise RuntimeServiceError(

@@ -1,4 +1,11 @@
-"""Ranks the differences of wrong runs by their harm, names them, and groups the runs that have one cause."""
+"""Ranks the differences of wrong runs by their harm, names them, and groups the runs that have one cause.
+
+Say that an operator crashes before it creates a Service. The missing Service is a *difference* from the run without a
+fault, and the worst differences of a run are its *harms*: here ``missing:Service:NAME-web``. Its *symptom* has the
+milder ones too, such as a status that stays unready. Runs that share a harm form a *group*. If a crash at the same
+write leaves a stale Service in a later step, that is another group. The write is a *mark* of both, so they count as
+one *cause*.
+"""
 
 import re
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
@@ -89,7 +96,7 @@ class Symptom(NamedTuple):
 class WrongRun:
     """A run that the fault of ``point`` left wrong after ``step``. ``differences`` has the worst first.
 
-    One that is not ``is_confirmed`` only resembled a confirmed one.
+    ``is_confirmed`` is false if its fault was not shown to repeat the harm: it counts for resembling a confirmed run.
     """
 
     point: Point
@@ -100,6 +107,12 @@ class WrongRun:
     is_confirmed: bool = True
 
 
+#: Runs that share a harm, the one that shows it best first.
+Group = list[WrongRun]
+#: The groups that seem to come from one bug, the worst first.
+Cause = list[Group]
+
+
 def _share_a_harm(first: WrongRun, second: WrongRun) -> bool:
     """Return whether two runs did the same harm, or one's harm is a side effect in the other, in the same step."""
     worse, milder = sorted((first.symptom, second.symptom), key=lambda symptom: symptom.severity)
@@ -107,12 +120,12 @@ def _share_a_harm(first: WrongRun, second: WrongRun) -> bool:
     return milder.resembles(worse) or is_side_effect
 
 
-def by_harm(runs: Sequence[WrongRun]) -> list[list[WrongRun]]:
+def by_harm(runs: Sequence[WrongRun]) -> list[Group]:
     """Group runs by their harm, the worst group first. A group begins with the confirmed run that shows it best.
 
     A mild run that could be a side effect of two causes joins the worse one, and does not unite them.
     """
-    groups: list[list[WrongRun]] = []
+    groups: list[Group] = []
     for run in sorted(runs, key=_rank):
         related = [group for group in groups if any(_share_a_harm(run, other) for other in group)]
         if not related:
@@ -126,9 +139,9 @@ def by_harm(runs: Sequence[WrongRun]) -> list[list[WrongRun]]:
     return [sorted(group, key=_rank) for group in groups]
 
 
-def by_cause(runs: Sequence[WrongRun]) -> list[list[list[WrongRun]]]:
+def by_cause(runs: Sequence[WrongRun]) -> list[Cause]:
     """Return the groups of :func:`by_harm` for each cause. One bug does different harm in different steps."""
-    causes: list[list[list[WrongRun]]] = []
+    causes: list[Cause] = []
     for group in by_harm(runs):
         marks = set(_marks(group))
         related = (cause for cause in causes if any(marks.intersection(_marks(other)) for other in cause))

@@ -12,13 +12,15 @@ A request is ``{"id", "op", ...}``, and its response is ``{"id", ...}`` or ``{"i
     exec    starts "spec", with three stdio descriptors unless it has a TTY; returns "exec" (its number), "pid"
             and, with a TTY, the master descriptor
     kill    SIGKILLs the exec process numbered "exec"
+    reopen_log  opens the log's path again, after a rotation
     attach  takes pipe write ends for stdout and stderr (one with a TTY); returns the TTY's master or, with
             "stdin", the write end of the container's stdin. "lossless" in the response says that a slow reader holds
             the container up; the monitors of 0.2.0 cut it off instead
 
 Every connection receives the events ``{"event": "started", "pid", "started_at"}``, ``{"event": "failed", "error"}``
 and ``{"event": "exit", "code", "oom", "finished_at"}``. Only the connection that started an exec receives its
-``{"event": "exec-exit", "exec", "code"}``.
+``{"event": "exec-exit", "exec", "code"}``. A ``{"event": "note", "text"}`` tells every connection of a fault that the
+container outlives, such as lost output.
 """
 
 from __future__ import annotations
@@ -39,6 +41,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn
 
+_ESRCH = 3
+_ENOSPC = 28
+_ENOSYS = 38
 _CHUNK = 65536
 _RESERVED = 4096  # bytes reserved for each state file: one page or block
 _MAX_BACKLOG_AFTER_EXIT = 4 << 20  # more than a pipe holds; a child that outlives the container may write without end
@@ -277,7 +282,7 @@ class Monitor:
             self.log_failed = False
         except OSError as error:
             if not self.log_failed:
-                self._broadcast({"event": "note", "text": f"{self.spec['log']}: {error.strerror}: output is lost"})
+                self._note(f"{self.spec['log']}: {error.strerror}: output is lost")
             self.log_failed = True
 
     def _write_to_attached(self, reader: _AttachedClient, data: bytes) -> None:
@@ -319,7 +324,7 @@ class Monitor:
         operation = getattr(self, "_op_" + message["op"], None)
         try:
             if operation is None:
-                raise OSError(38, f"this container's shim does not know {message['op']!r}")
+                raise OSError(_ENOSYS, f"this container's shim does not know {message['op']!r}")
             operation(client, message, fds)
         except OSError as error:
             self._send(client, {"id": message["id"], "error": error.strerror or str(error)})
@@ -360,7 +365,7 @@ class Monitor:
 
     def _op_exec(self, client: _socket.socket, message: dict[str, Any], fds: list[int]) -> None:
         if self.exit is not None:
-            raise OSError(3, "the container has ended")
+            raise OSError(_ESRCH, "the container has ended")
         self.execs.start(client, message["id"], {**self.spec, **message["spec"]}, self.pid, fds)
 
     def _op_kill(self, client: _socket.socket, message: dict[str, Any], fds: list[int]) -> None:
@@ -445,7 +450,7 @@ def reserve(directory: str, name: str) -> None:
     fd = posix.open(f"{directory}/{name}.new", posix.O_WRONLY | posix.O_CREAT | posix.O_CLOEXEC, 0o600)
     try:
         if posix.write(fd, bytes(_RESERVED)) < _RESERVED:
-            raise OSError(28, posix.strerror(28))  # ENOSPC
+            raise OSError(_ENOSPC, posix.strerror(_ENOSPC))
     finally:
         posix.close(fd)
 
