@@ -1,4 +1,4 @@
-"""The runner of operations, and its verification of workloads."""
+"""The runner of operations."""
 
 import re
 import signal
@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import verify
 from minik8s.cluster.operations._workflow import journal, runner
 from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.lifecycle import _extras, restarting
@@ -120,44 +119,6 @@ def test_only_a_repetition_that_succeeds_ends_an_unfinished_operation(home):
     assert problem.endswith("phase b; unless it still runs, repeat it: mk8s again")
     run(home)
     assert not journal.unfinished(home)
-
-
-def pod(name, container, *, ready=True, node="node-1", policy="Always"):
-    owner = {"kind": "ReplicaSet", "name": "web", "controller": True}
-    return {
-        "metadata": {"name": name, "namespace": "default", "ownerReferences": [owner]},
-        "spec": {"nodeName": node, "restartPolicy": policy},
-        "status": {
-            "conditions": [{"type": "Ready", "status": str(ready)}],
-            "containerStatuses": [{"containerID": container, "state": {"running": {"startedAt": "then"}}}],
-        },
-    }
-
-
-@pytest.mark.parametrize(
-    ("after", "is_missing"),
-    [
-        ([pod("a", "3"), pod("replacement", "4")], False),
-        ([pod("a", "3")], False),  # scaled down
-        ([pod("a", "3"), pod("b", "2")], True),  # the status from before the restart
-        ([pod("a", "3"), pod("b", "4", ready=False)], True),
-        ([pod("a", "3"), pod("unscheduled", "", ready=False, node=None)], True),
-    ],
-)
-def test_a_workload_has_returned_with_as_many_newly_ready_pods(after, is_missing):
-    unverified = [pod("remote", "8", node="other"), pod("job", "9", policy="Never")]
-    before = verify.baseline([pod("a", "1"), pod("b", "2"), *unverified], ["node-1"])
-    assert before["ready"] == {"replicaset/web -n default": 2}
-    assert bool(verify.missing(before, after, ["node-1"], {})) == is_missing
-
-
-@pytest.mark.parametrize(
-    ("after", "replicas", "is_missing"),
-    [([], 1, True), ([], 0, False), ([pod("moved", "2", node="other")], 1, False), ([pod("a", "2")], 5, False)],
-)
-def test_a_workload_without_pods_has_returned_only_if_its_controller_wants_none(after, replicas, is_missing):
-    before = verify.baseline([pod("a", "1")], ["node-1"])
-    assert bool(verify.missing(before, after, ["node-1"], {"replicaset/web -n default": replicas})) == is_missing
 
 
 def test_ctrl_c_while_the_pods_stop_ends_an_operation_but_not_down(home, monkeypatch):

@@ -1,75 +1,121 @@
-"""Verifies workloads whose pods an operation replaces, as a restore or a drain does.
+"""What a verification records before an operation, and what is missing from that afterwards. It does no I/O."""
 
-Unlike after a restart (:mod:`.verify`), a pod may not exist yet, and may come up on any node. So its controller says
-how many to wait for.
-"""
-
-import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import NamedTuple, NotRequired, TypedDict
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster.deadline import Deadline
-from minik8s.cluster.operations._phases import verify
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.state.home import Home
-from minik8s.componentbase import wait
-from minik8s.kubeclient import ApiError, Client, TransportError
 
-_POLL_INTERVAL = 0.5
-_QUIET_SECONDS = 10.0
+PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
 
 
-def expected(ready: Iterable[Object], stale: Iterable[Object] = ()) -> verify.Baseline:
-    """Describe the pods that must be ``ready`` again. The containers of the ``stale`` pods no longer run."""
+class Baseline(TypedDict):
+    #: The number of ready pods, by the arguments with which ``mk8s why`` names their controller.
+    ready: dict[str, int]
+    #: The containers that will not survive. Until its kubelet reports, a pod's stored status still calls them ready.
+    containers: list[str]
+    #: The :func:`conditions` of each node that must gain none. The records of 0.5.0 have no nodes.
+    conditions: NotRequired[dict[str, list[str]]]
+
+
+class Replicas(NamedTuple):
+    """What a controller wants, and what it reports."""
+
+    desired: int
+    available: int
+
+    @classmethod
+    def of(cls, owner: Object) -> "Replicas":
+        """A pod that only waits out its ``minReadySeconds``, which may be long, counts as available."""
+        status = owner.get("status", {})
+        desired = owner["spec"].get("replicas", status.get("desiredNumberScheduled", 0))
+        if owner["spec"].get("minReadySeconds"):
+            return cls(desired, status.get("readyReplicas") or status.get("numberReady") or 0)
+        return cls(desired, status.get("availableReplicas") or status.get("numberAvailable") or 0)
+
+
+def expected(ready: Iterable[Object], stale: Iterable[Object] = (), nodes: Iterable[Object] = ()) -> Baseline:
+    """Describe the pods that must be ``ready`` again. The containers of the ``stale`` pods will no longer run."""
     lasting = (pod for pod in ready if pod["spec"].get("restartPolicy", "Always") == "Always")
-    containers = [container for pod in stale for container in verify.containers(pod)]
-    return {"ready": dict(Counter(map(verify.workload, lasting))), "containers": containers}
+    return {
+        "ready": dict(Counter(map(workload, lasting))),
+        "containers": [container for pod in stale for container in _containers(pod)],
+        "conditions": {meta.name(node): conditions(node) for node in nodes},
+    }
+
+
+def merged(earlier: Baseline | None, later: Baseline) -> Baseline:
+    """Add to a record that is not verified yet. By now, its operation may have stopped pods and harmed nodes."""
+    if not earlier:
+        return later
+    return {
+        "ready": dict(Counter(earlier["ready"]) | Counter(later["ready"])),
+        "containers": sorted({*earlier["containers"], *later["containers"]}),
+        "conditions": later.get("conditions", {}) | earlier.get("conditions", {}),
+    }
 
 
 def is_ready(pod: Object) -> bool:
     return meta.condition_is_true(pod, "Ready") and not meta.is_deleting(pod)
 
 
-async def missing(client: Client, before: verify.Baseline, is_settled: Callable[[Object], bool]) -> Counter[str]:
-    """Count the pods that each workload lacks. One that was scaled down or deleted since needs fewer."""
-    pods = [pod for pod in (await client.resource("v1", "pods").list())["items"] if not meta.is_deleting(pod)]
-    wanted = Counter({**Counter(map(verify.workload, pods)), **await verify.desired_replicas(client)})
-    stale = set(before["containers"])
-    settled = (pod for pod in pods if is_settled(pod) and stale.isdisjoint(verify.containers(pod)))
-    return (Counter(before["ready"]) & wanted) - Counter(name for pod in settled for name in _workloads(pod))
+def conditions(node: Object) -> list[str]:
+    """Name the conditions of a node that harm its pods."""
+    found = [name for name in (*PRESSURES, "NetworkUnavailable") if meta.condition_is_true(node, name)]
+    return found if meta.condition_is_true(node, "Ready") else [*found, "NotReady"]
 
 
-def _workloads(pod: Object) -> list[str]:
-    """Name the pod's controller, and the Deployment after which that is named."""
-    owner = meta.controller_of(pod)
-    template = (pod["metadata"].get("labels") or {}).get("pod-template-hash")
-    if not (owner and template):
-        return [verify.workload(pod)]
-    return [verify.workload(pod), f"deployment/{owner['name'].removesuffix(f'-{template}')} -n {meta.namespace(pod)}"]
-
-
-async def await_ready(
-    home: Home,
-    before: verify.Baseline,
-    progress: Progress,
+def missing(
+    before: Baseline,
+    pods: Iterable[Object],
+    controllers: Mapping[str, Replicas],
+    nodes: Collection[str] | None = None,
     is_settled: Callable[[Object], bool] = is_ready,
-    *,
-    timeout: float | None = None,
-) -> None:
-    """Wait until no pod is :func:`missing`. Raises a ClusterError that names the workloads."""
-    waiting = Counter(before["ready"])
-    if not waiting:
-        return
-    deadline = Deadline(timeout)
-    async with verify.admin_client(home) as client, progress.spinning("waiting for the workloads"):
-        async for _ in wait.AsyncAttempts(None, _POLL_INTERVAL):
-            with contextlib.suppress(ApiError, TransportError):
-                waiting = await missing(client, before, is_settled)
-            if not waiting:
-                return
-            deadline.observe(waiting.total())
-            if deadline.expired:
-                raise verify.not_ready(sorted(waiting), deadline)
-            progress.update(f"waiting for {min(waiting)}", log=deadline.stalled > _QUIET_SECONDS)
+) -> Counter[str]:
+    """Count the pods that each workload lacks, or that its controller does not report as available yet.
+
+    One that was scaled down or deleted since needs fewer. If ``before`` has only the pods of some ``nodes``, so does
+    one whose pods have moved to others.
+    """
+    active = [pod for pod in pods if not meta.is_deleting(pod)]
+    wanted = Counter(map(workload, active))
+    for name, replicas in controllers.items():
+        wanted[name] = replicas.desired
+    stale = set(before["containers"])
+    settled = []
+    for pod in active:
+        is_elsewhere = nodes is not None and pod["spec"].get("nodeName") not in (None, *nodes)
+        has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+        if is_elsewhere and not has_ended:
+            wanted[workload(pod)] -= 1
+        elif not is_elsewhere and is_settled(pod) and stale.isdisjoint(_containers(pod)):
+            settled.append(pod)
+    needed = Counter(before["ready"]) & wanted
+    ready = needed & _count(filter(is_ready, settled))
+    unreported = Counter({name: ready[name] - replicas.available for name, replicas in controllers.items()})
+    return (needed - _count(settled)) | unreported
+
+
+def workload(pod: Object) -> str:
+    owner = meta.controller_of(pod)
+    name = f"{owner['kind'].lower()}/{owner['name']}" if owner and owner["kind"] != "Node" else f"pod/{meta.name(pod)}"
+    return f"{name} -n {meta.namespace(pod)}"
+
+
+def _count(pods: Iterable[Object]) -> Counter[str]:
+    """Count each pod for its controller, and for the Deployment after which that is named."""
+    counts: Counter[str] = Counter()
+    for pod in pods:
+        counts[workload(pod)] += 1
+        owner = meta.controller_of(pod)
+        template = (pod["metadata"].get("labels") or {}).get("pod-template-hash")
+        if owner and template:
+            counts[f"deployment/{owner['name'].removesuffix(f'-{template}')} -n {meta.namespace(pod)}"] += 1
+    return counts
+
+
+def _containers(pod: Object) -> list[str]:
+    statuses = pod.get("status", {}).get("containerStatuses") or []
+    running = [(status, status.get("state", {}).get("running")) for status in statuses]
+    return [f"{status.get('containerID')} {state.get('startedAt')}" for status, state in running if state]

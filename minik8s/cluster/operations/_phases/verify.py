@@ -1,29 +1,36 @@
-"""Verifies that the workloads which were ready before an operation are ready again."""
+"""The verification that ends every operation: the workloads that were ready must be ready again.
+
+First each restarted component must have acted (:mod:`.firstsync`). Then the pods, their controllers and the nodes are
+compared with a record from before the first change (:mod:`.replicas`).
+"""
 
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable
 from http import HTTPStatus
-from typing import TypedDict
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import STALL_TIMEOUT, Deadline
+from minik8s.cluster.operations._phases import firstsync, replicas
+from minik8s.cluster.operations._phases.firstsync import Restarts
+from minik8s.cluster.operations._phases.replicas import Baseline, Replicas
 from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import Components, Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.variants import Worker
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
 _FACT = "workloads"
-_PRESSURE_FACT = "pressures"
-_PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
 _LIST_TIMEOUT = 15.0
 _POLL_INTERVAL = 0.5
+_QUIET_SECONDS = 10.0
 _LISTED = 10
 #: The controllers that replace a pod, with their API versions.
 _CONTROLLERS = {
@@ -35,44 +42,34 @@ _CONTROLLERS = {
 }
 
 
-class Baseline(TypedDict):
-    #: The number of ready pods, by the arguments with which ``mk8s why`` names their controller.
-    ready: dict[str, int]
-    #: The containers that ran. Until its kubelet reports, a pod's stored status still calls them ready.
-    containers: list[str]
-
-
 def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = True) -> Phase:
     """Return the phase that waits for this machine's workloads. Its check records which are ready.
 
-    If the operation ``restarts_pods``, only new containers count. A node that has come under pressure fails the phase,
-    since its ready pods are about to be evicted. A restarted kubelet reports that before it renews its Lease.
+    If the operation ``restarts_pods``, only new containers count.
     """
-    home = journal.home
+    restarts = Restarts()
 
-    def record() -> None:
-        provider = provider_of(home)
-        if not provider.is_running():
-            return
-        try:
-            pods = asyncio.run(_pods(home))
-            if _PRESSURE_FACT not in journal.facts:
-                journal.facts[_PRESSURE_FACT] = asyncio.run(_pressures(home))
-        except (ApiError, ConfigError, TransportError, TimeoutError) as error:  # the operation may be the repair
-            progress.note(f"cannot list the pods, so their return is not verified: {str(error) or 'no answer'}")
-            return
-        journal.facts[_FACT] = baseline(pods, provider.spec.node_names, journal.facts.get(_FACT))
+    def describe(pods: list[Object], nodes: list[Object]) -> Baseline:
+        names = set(map(meta.name, nodes))
+        local = [pod for pod in pods if pod["spec"].get("nodeName") in names]
+        return replicas.expected(filter(replicas.is_ready, local), local if restarts_pods else (), nodes)
+
+    def check() -> None:
+        nonlocal restarts
+        restarts = record(provider_of(journal.home), journal, _FACT, describe, progress)
 
     def verify() -> None:
         before: Baseline | None = journal.facts.get(_FACT)
-        if before and before["ready"]:
-            stale = before["containers"] if restarts_pods else []
-            wanted: Baseline = {"ready": before["ready"], "containers": stale}
-            asyncio.run(_await_ready(home, wanted, journal.facts.get(_PRESSURE_FACT), progress))
+        if not before:
+            return
+        if not restarts_pods:  # the journals of 0.5.0 list them even so
+            before = {**before, "containers": []}
+        cluster = provider_of(journal.home)  # the operation may have changed its spec
+        if await_return(cluster, before, progress, restarts=restarts, nodes=cluster.spec.node_names):
             progress.done("the workloads that were ready are ready again")
 
     description = "wait until the workloads that are ready now are ready again"
-    return Phase("verify-workloads", description, verify, check=record, changes_cluster=False)
+    return Phase("verify-workloads", description, verify, check=check, changes_cluster=False)
 
 
 def traffic(journal: Journal, progress: Progress) -> Phase:
@@ -98,120 +95,137 @@ def probe_nodes(home: Home, progress: Progress) -> None:
     progress.done(f"the checks of mk8s doctor pass (not tried: {skipped or 'none'})")
 
 
-def baseline(pods: list[Object], nodes: Collection[str], earlier: Baseline | None = None) -> Baseline:
-    """Describe the ready pods on ``nodes`` that a restart must bring back, with those of an ``earlier`` attempt."""
-    lasting = [pod for pod in pods if pod["spec"].get("restartPolicy", "Always") == "Always"]
-    ready = _count_ready(lasting, nodes) | Counter(earlier["ready"] if earlier else {})
-    running = {container for pod in lasting for container in containers(pod)}
-    return {"ready": dict(ready), "containers": sorted(running.union(earlier["containers"] if earlier else ()))}
+def record(
+    cluster: Components,
+    journal: Journal,
+    fact: str,
+    describe: Callable[[list[Object], list[Object]], Baseline],
+    progress: Progress,
+) -> Restarts:
+    """Add to a journal's ``fact`` what ``describe`` makes of the pods and of this machine's nodes, if the cluster runs.
 
-
-def missing(before: Baseline, pods: list[Object], nodes: Collection[str], desired: Mapping[str, int]) -> list[str]:
-    """Return the workloads with fewer ready pods than ``before``.
-
-    One that has fewer pods here by now needs only those, and any that it lacks of its :func:`desired_replicas`.
+    Return what selects the components that this attempt, or an unfinished one, restarts.
     """
-    stale = set(before["containers"])
-    ready = _count_ready((pod for pod in pods if stale.isdisjoint(containers(pod))), nodes)
-    local = [pod for pod in pods if pod["spec"].get("nodeName") in (None, *nodes) and not meta.is_deleting(pod)]
-    active = (pod for pod in pods if not meta.is_deleting(pod))
-    uncreated = Counter(desired) - Counter(map(workload, active))
-    needed = Counter(map(workload, local)) + uncreated
-    return sorted(name for name, count in before["ready"].items() if ready[name] < min(count, needed[name]))
+    if not cluster.is_running():
+        return Restarts()
+
+    async def ask() -> Baseline:
+        async with admin_client(cluster.home) as client, asyncio.timeout(_LIST_TIMEOUT):
+            return describe(await _pods(cluster, client), await _nodes(client, cluster.spec.node_names))
+
+    try:
+        journal.facts[fact] = replicas.merged(journal.facts.get(fact), asyncio.run(ask()))
+    except (ApiError, ConfigError, TransportError, TimeoutError) as error:  # the operation may be the repair
+        if fact not in journal.facts:
+            progress.note(f"cannot list the pods, so their return is not verified: {str(error) or 'no answer'}")
+    return Restarts() if journal.is_unfinished else Restarts.from_now(cluster)
 
 
-async def desired_replicas(client: Client) -> dict[str, int]:
-    """Return how many pods each controller wants, by the names of :func:`workload`."""
-    desired = {}
-    for kind, api_version in _CONTROLLERS.items():
-        for owner in (await client.resource(api_version, f"{kind}s").list())["items"]:
-            count = owner["spec"].get("replicas", owner.get("status", {}).get("desiredNumberScheduled", 0))
-            desired[f"{kind}/{meta.name(owner)} -n {meta.namespace(owner)}"] = count
-    return desired
+def await_return(
+    cluster: Components,
+    before: Baseline,
+    progress: Progress,
+    *,
+    restarts: Restarts | None = None,
+    nodes: Collection[str] | None = None,
+    is_settled: Callable[[Object], bool] = replicas.is_ready,
+    timeout: float | None = None,
+) -> bool:
+    """Wait until no pod is :func:`replicas.missing`, and no node has a new condition. Raises ClusterError.
+
+    Return whether there were workloads, and each could be checked. What could not be is noted.
+    """
+
+    async def await_components(restarts: Restarts) -> None:
+        async with admin_client(cluster.home) as client:
+            await firstsync.await_components(cluster, client, restarts, progress)
+
+    async def await_workloads() -> list[Object]:
+        deadline = Deadline(timeout)
+        waiting = Counter(before["ready"])
+        conditions = [f"{node} could not be asked" for node in before.get("conditions", ())]
+        pods: list[Object] = []
+        async with admin_client(cluster.home) as client, progress.spinning("waiting for the workloads"):
+            async for _ in wait.AsyncAttempts(None, _POLL_INTERVAL):
+                with contextlib.suppress(ApiError, TransportError, TimeoutError):
+                    async with asyncio.timeout(_LIST_TIMEOUT):
+                        conditions = await _new_conditions(client, before)
+                        pods = await _pods(cluster, client)
+                        controllers = {} if is_worker else await _controllers(client)
+                    waiting = replicas.missing(before, pods, controllers, nodes, is_settled)
+                if not waiting and not conditions:
+                    break
+                deadline.observe((waiting.total(), len(conditions)))
+                if deadline.expired:
+                    raise _not_returned(sorted(waiting), conditions, deadline)
+                progress.update(
+                    f"waiting for {min(waiting, default='the nodes')}", log=deadline.stalled > _QUIET_SECONDS
+                )
+        return pods
+
+    is_worker = isinstance(cluster.spec.role, Worker)
+    if restarts is not None:
+        cluster.in_network(lambda: asyncio.run(await_components(restarts)))
+    pods = asyncio.run(await_workloads())
+    if not is_worker or not before["ready"]:
+        return bool(before["ready"])
+    here = Counter(replicas.workload(pod) for pod in pods if replicas.is_ready(pod))
+    gone = sorted(Counter(before["ready"]) - here)
+    progress.note("only the pods on this node were checked: a worker may not ask their controllers")
+    for name in gone[:_LISTED]:
+        progress.note(f"not checked whether the pods that left this node run; on a control plane: mk8s why {name}")
+    return not gone
 
 
-def _count_ready(pods: Iterable[Object], nodes: Collection[str]) -> Counter[str]:
-    local = (pod for pod in pods if pod["spec"].get("nodeName") in nodes and not meta.is_deleting(pod))
-    return Counter(workload(pod) for pod in local if meta.condition_is_true(pod, "Ready"))
-
-
-def workload(pod: Object) -> str:
-    owner = meta.controller_of(pod)
-    name = f"{owner['kind'].lower()}/{owner['name']}" if owner and owner["kind"] != "Node" else f"pod/{meta.name(pod)}"
-    return f"{name} -n {meta.namespace(pod)}"
-
-
-def containers(pod: Object) -> list[str]:
-    statuses = pod.get("status", {}).get("containerStatuses") or []
-    running = [(status, status.get("state", {}).get("running")) for status in statuses]
-    return [f"{status.get('containerID')} {state.get('startedAt')}" for status, state in running if state]
-
-
-async def _await_ready(home: Home, before: Baseline, pressures: list[str] | None, progress: Progress) -> None:
-    """``pressures`` are the nodes' from before. The journal of an earlier release has None."""
-    nodes = provider_of(home).spec.node_names
-    deadline = Deadline()
-    waiting = sorted(before["ready"])
-    async with progress.spinning("waiting for the workloads"):
-        async for _ in wait.AsyncAttempts(None, _POLL_INTERVAL):
-            with contextlib.suppress(ApiError, TransportError, TimeoutError):
-                if pressures is not None and (new := sorted(set(await _pressures(home)) - set(pressures))):
-                    raise ClusterError(f"{', '.join(new)} now, so pods will be evicted; check --eviction-hard")
-                pods = await _pods(home)
-                waiting = missing(before, pods, nodes, await _desired(home))
-                deadline.observe(*_count_ready(pods, nodes).items(), len(waiting))
-            if not waiting:
-                return
-            if deadline.expired:
-                break
-            progress.update(f"waiting for {waiting[0]}" + (f" and {len(waiting) - 1} more" if waiting[1:] else ""))
-    raise not_ready(waiting, deadline)
-
-
-def not_ready(waiting: list[str], deadline: Deadline) -> ClusterError:
+def _not_returned(waiting: list[str], conditions: list[str], deadline: Deadline) -> ClusterError:
+    if not waiting:
+        return ClusterError(f"after {deadline}, {', '.join(conditions)}; see: mk8s why -A")
     lines = [f"these workloads were ready before, and are not after {deadline}; to see why:"]
     lines += [f"  mk8s why {name}" for name in waiting[:_LISTED]]
     if waiting[_LISTED:]:
         lines.append(f"  and {len(waiting) - _LISTED} more")
-    return ClusterError("\n".join(lines))
+    return ClusterError("\n".join([*lines, *conditions]))
 
 
-async def _pods(home: Home) -> list[Object]:
-    async with admin_client(home) as client, asyncio.timeout(_LIST_TIMEOUT):
-        pods = client.resource("v1", "pods")
-        try:
-            return list((await pods.list())["items"])
-        except ApiError as error:
-            nodes = provider_of(home).spec.node_names
-            if error.code != HTTPStatus.FORBIDDEN or len(nodes) != 1:
-                raise
-        # A worker may list only its own.
-        return list((await pods.list(field_selector=f"spec.nodeName={nodes[0]}"))["items"])
-
-
-async def _pressures(home: Home) -> list[str]:
-    """Describe each pressure condition of this machine's nodes."""
+async def _new_conditions(client: Client, before: Baseline) -> list[str]:
+    """Describe those that may pass. A pressure raises ClusterError, since the ready pods are about to be evicted."""
+    known = before.get("conditions", {})
     found = []
-    async with admin_client(home) as client, asyncio.timeout(_LIST_TIMEOUT):
-        for name in provider_of(home).spec.node_names:
-            try:
-                node = await client.resource("v1", "nodes").get(name)
-            except ApiError as error:
-                if error.code == HTTPStatus.NOT_FOUND:
-                    continue
-                raise
-            found += [f"{name} has {condition}" for condition in _PRESSURES if meta.condition_is_true(node, condition)]
+    for node in await _nodes(client, known):
+        name = meta.name(node)
+        for condition in sorted(set(replicas.conditions(node)) - set(known[name])):
+            if condition in replicas.PRESSURES:
+                raise ClusterError(f"{name} has {condition} now, so pods will be evicted; check --eviction-hard")
+            found.append(f"{name} reports {condition}")
     return found
 
 
-async def _desired(home: Home) -> dict[str, int]:
-    async with admin_client(home) as client, asyncio.timeout(_LIST_TIMEOUT):
+async def _nodes(client: Client, names: Iterable[str]) -> list[Object]:
+    """Return those that exist."""
+    found = []
+    for name in names:
         try:
-            return await desired_replicas(client)
+            found.append(await client.resource("v1", "nodes").get(name))
         except ApiError as error:
-            if error.code != HTTPStatus.FORBIDDEN:
+            if error.code != HTTPStatus.NOT_FOUND:
                 raise
-    return {}  # a worker may list no controllers
+    return found
+
+
+async def _pods(cluster: Handle, client: Client) -> list[Object]:
+    """A worker may list only its own."""
+    spec = cluster.spec
+    selector = f"spec.nodeName={spec.node_names[0]}" if isinstance(spec.role, Worker) else ""
+    return list((await client.resource("v1", "pods").list(field_selector=selector))["items"])
+
+
+async def _controllers(client: Client) -> dict[str, Replicas]:
+    """Return what each controller wants and has, by the names of :func:`replicas.workload`."""
+    found = {}
+    for kind, api_version in _CONTROLLERS.items():
+        for owner in (await client.resource(api_version, f"{kind}s").list())["items"]:
+            found[f"{kind}/{meta.name(owner)} -n {meta.namespace(owner)}"] = Replicas.of(owner)
+    return found
 
 
 def admin_client(home: Home) -> Client:

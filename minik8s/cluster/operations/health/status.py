@@ -10,7 +10,7 @@ from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import adoption, storepeers
 from minik8s.cluster.operations import _machines, faults
 from minik8s.cluster.operations._workflow import journal
-from minik8s.cluster.operations.health import _crashes, lockouts, stalecode
+from minik8s.cluster.operations.health import _addons, _crashes, lockouts, stalecode
 from minik8s.cluster.operations.health.readiness import is_ready
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.machine import name as machine_name
@@ -222,6 +222,8 @@ async def _nodes(provider: Provider, report: Status) -> list[NodeRow]:
         async with Client(Config.load(str(kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
             async with asyncio.timeout(_TIMEOUT):
                 node_list = await client.resource("v1", "nodes").list()
+                if is_control_plane(spec):
+                    report.problems += await _addons.problems(spec, client)
     except (ApiError, TransportError, TimeoutError) as error:
         from minik8s.cluster.certs import validity  # slow to import
 

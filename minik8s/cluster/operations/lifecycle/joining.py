@@ -8,7 +8,7 @@ import re
 import socket
 import time
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -36,7 +36,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Spec
-from minik8s.cluster.state.variants import Joined
+from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile, system
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -44,6 +44,10 @@ from minik8s.kubeclient import ApiError, Client, Config, TransportError
 _RESERVED_NAMES = re.compile(r"node-\d+")
 #: The journal's fact that a control plane has yet to get the new keys, even if it trusts the new CA by now.
 _LACKS_KEYS = "lacks-keys"
+_AWAITS_NOT_READY = "a token gets no certificate for a Ready node: this may wait until 40 s after its last heartbeat"
+_UNVERIFIED = (
+    "the workloads are not verified, since the old certificates could not list them; on a control plane: mk8s why -A"
+)
 
 
 @dataclass
@@ -158,9 +162,9 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     former_marker = home.pki / "joining-again"  # of a release without the fact
     lacks_keys = journal.facts.get(_LACKS_KEYS) or former_marker.exists()
     has_new_ca = lacks_keys or discovery.pin(trusted) not in map(str.lower, options.pins)
-    has_work = not options.certificate_key or has_new_ca or journal.facts.get("begun")
-    changes_role = spec.is_worker == bool(options.certificate_key)
-    if changes_role or not has_work:
+    requested_role = JoinedControlPlane if options.certificate_key else Worker
+    has_work = requested_role is Worker or has_new_ca or journal.facts.get("begun")
+    if not isinstance(spec.role, requested_role) or not has_work:
         raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
 
     @cache
@@ -172,6 +176,8 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
 
     def renew_worker() -> None:
         statefile.write(home.pki / "ca.crt", authority(), mode=0o644)
+        if has_new_ca:
+            progress.note(_AWAITS_NOT_READY)
         asyncio.run(bootstrap.renew_worker(home, spec, target, options.token))
         progress.done(f"renewed the certificates of node {node}, which keeps its name, settings and volumes")
 
@@ -194,13 +200,14 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     )
     stop = Phase("stop", f"stop node {node} and its pods", take_down)
     restart = _starting(home, options, progress)
-    if not options.certificate_key:
+    advise = Phase("advise", "say what is not verified", partial(progress.note, _UNVERIFIED), changes_cluster=False)
+    if requested_role is Worker:
         renew = Phase("renew", "get new certificates", renew_worker)
-        return [claim, renew, stop, restart, *([] if has_new_ca else [verify.workloads(journal, progress)])]
+        return [claim, renew, stop, restart, advise if has_new_ca else verify.workloads(journal, progress)]
     if not has_new_ca:
         return [restart]
     journal.facts[_LACKS_KEYS] = True
-    return [claim, stop, Phase("renew", "get the new keys, and a new member", renew_control_plane), restart]
+    return [claim, stop, Phase("renew", "get the new keys, and a new member", renew_control_plane), restart, advise]
 
 
 def _starting(home: Home, options: JoinOptions, progress: Progress) -> Phase:

@@ -16,6 +16,7 @@ from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.lifecycle import restarting, up
 from minik8s.cluster.operations.nodes import membership
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import Components
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
@@ -85,18 +86,19 @@ def remove(
             journal.facts["lost"] = True
             local = []
         else:
-            local = [*_draining(journal, node, drain, progress, force=force), teardown]
+            local = [*_draining(provider, journal, node, drain, progress, force=force), teardown]
         description = f"delete {node} from the cluster, and a lost control plane's members and other nodes"
         runner.run([*local, Phase("unregister", description, unregister)], journal, progress, dry_run=dry_run)
         return removed
 
 
 def _draining(
-    journal: Journal, node: str, drain: Callable[[], None], progress: Progress, *, force: bool
+    cluster: Components, journal: Journal, node: str, drain: Callable[[], None], progress: Progress, *, force: bool
 ) -> list[Phase]:
     """Return the phases that move a node's pods away. They are verified while the node can still take them back."""
     home = journal.home
-    registered = [obj for obj in _ask(membership.listed(home, "nodes")) if meta.name(obj) == node]
+    nodes = _ask(membership.listed(home, "nodes"))
+    registered = [obj for obj in nodes if meta.name(obj) == node]
     was_schedulable = journal.facts.setdefault(
         "schedulable", any(not obj["spec"].get("unschedulable") for obj in registered)
     )
@@ -107,8 +109,11 @@ def _draining(
                 f"{node} holds the data of {claims}: delete these claims first, or lose the data with --force"
             )
         ready = list(filter(replicas.is_ready, _ask(membership.listed(home, "pods"))))
-        affected = set(map(verify.workload, _evictable(ready, node)))
-        journal.facts["evicted"] = replicas.expected(pod for pod in ready if verify.workload(pod) in affected)
+        affected = set(map(replicas.workload, _evictable(ready, node)))
+        moving = (pod for pod in ready if replicas.workload(pod) in affected)
+        remaining = (obj for obj in nodes if meta.name(obj) != node and meta.name(obj) in cluster.spec.node_names)
+        present = replicas.expected(moving, nodes=remaining)
+        journal.facts["evicted"] = replicas.merged(journal.facts.get("evicted"), present)
 
     def evict() -> None:
         if registered:
@@ -122,8 +127,10 @@ def _draining(
 
     def await_moved() -> None:
         evicted = journal.facts["evicted"]
-        _ask(replicas.await_ready(home, evicted, progress, lambda pod: replicas.is_ready(pod) or _needs(pod, node)))
-        stranded = {verify.workload(pod) for pod in _ask(membership.listed(home, "pods")) if _needs(pod, node)}
+        verify.await_return(
+            cluster, evicted, progress, is_settled=lambda pod: replicas.is_ready(pod) or _needs(pod, node)
+        )
+        stranded = {replicas.workload(pod) for pod in _ask(membership.listed(home, "pods")) if _needs(pod, node)}
         for workload in sorted(stranded.intersection(evicted["ready"])):
             progress.note(f"no other node can run all pods of {workload}")
 

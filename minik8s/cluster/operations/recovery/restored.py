@@ -3,7 +3,6 @@
 A restore never starts a cluster. For a stopped one it leaves a record, which the next ``up`` verifies.
 """
 
-import asyncio
 import contextlib
 import signal
 import tempfile
@@ -16,6 +15,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import replicas, verify
+from minik8s.cluster.operations._phases.firstsync import Restarts
 from minik8s.cluster.operations._rewrites import localize
 from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.progress import Progress
@@ -29,6 +29,7 @@ _CONTROLLERS = tuple(
     f"/registry/{name}/" for name in ("deployments", "replicasets", "statefulsets", "daemonsets", "controllers")
 )
 _PODS = "/registry/pods/"
+_NODES = "/registry/minions/"
 _NODE_LEASES = "/registry/leases/kube-node-lease/"
 _STOPPED_CODES = (0, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
 
@@ -51,9 +52,10 @@ def verify_now(
         pods = _pods(saved, spec, home)
         with_kubelet = (pod for pod in pods if _NODE_LEASES + pod["spec"]["nodeName"] in saved)
         stale = _pods({key: saved[key] for key in deleted}, spec, home)
-        before = replicas.expected(filter(replicas.is_ready, with_kubelet), stale)
+        ready = list(filter(replicas.is_ready, with_kubelet))
+        before = replicas.expected(ready, stale, _nodes_of(ready, saved, spec, home))
         before["ready"] |= _ready_replicas(saved, keys, spec, home)
-        asyncio.run(replicas.await_ready(home, before, progress))
+        verify.await_return(provider_of(home), before, progress)
 
     return Phase("verify-workloads", "wait for the workloads that were ready when saved", wait, changes_cluster=False)
 
@@ -78,9 +80,14 @@ def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[
                 ready.append(pod)
             elif recorded is None and _seems_stopped_when_ready(pod):
                 guessed.append(pod)
-    before = replicas.expected([*ready, *guessed], stale=pods)
+    before = replicas.expected([*ready, *guessed], pods, _nodes_of(ready, saved, spec, home))
     before["ready"] |= _ready_replicas(saved, keys, spec, home)
-    statefile.write(home.unverified_restore, orjson.dumps({**before, "guessed": bool(guessed)}))
+    is_guess = bool(guessed)
+    if keys and home.unverified_restore.exists():  # the objects of that restore stay
+        earlier = orjson.loads(home.unverified_restore.read_bytes())
+        before = replicas.merged(earlier, before)
+        is_guess = is_guess or earlier.get("guessed", False)
+    statefile.write(home.unverified_restore, orjson.dumps({**before, "guessed": is_guess}))
 
 
 def record_from_volume(home: Home, progress: Progress) -> None:
@@ -117,7 +124,10 @@ def verify_recorded(home: Home, progress: Progress, file: Path | None = None) ->
     are_ready = False
     try:
         if before["ready"]:
-            asyncio.run(replicas.await_ready(home, before, progress, timeout=_RECHECK_TIMEOUT if has_failed else None))
+            if has_failed:
+                verify.await_return(provider_of(home), before, progress, timeout=_RECHECK_TIMEOUT)
+            else:
+                verify.await_return(provider_of(home), before, progress, restarts=Restarts())
             are_ready = True
             progress.done("the restored workloads are ready")
             verify.probe_nodes(home, progress)
@@ -154,6 +164,17 @@ def _pods(saved: Mapping[str, bytes], spec: Spec, home: Home) -> list[Object]:
             if (pod := orjson.loads(value))["spec"]["nodeName"]:
                 pods.append(pod)
     return pods
+
+
+def _nodes_of(pods: list[Object], saved: Mapping[str, bytes], spec: Spec, home: Home) -> list[Object]:
+    """Return the saved nodes of this machine that ran any of ``pods``, except corrupt ones."""
+    keys = {_NODES + name for name in {pod["spec"]["nodeName"] for pod in pods}.intersection(spec.node_names)}
+    nodes = []
+    for value in localize.as_json({key: saved[key] for key in keys if key in saved}, spec, home).values():
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            if (node := orjson.loads(value))["metadata"]["name"]:
+                nodes.append(node)
+    return nodes
 
 
 def _has_containers_among(pod: Object, identifiers: set[str]) -> bool:

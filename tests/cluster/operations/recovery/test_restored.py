@@ -34,8 +34,17 @@ def pod(container="old", *, node="node-1", exit_code=None, ready_changed=LATER):
     }
 
 
+def node(**conditions):
+    listed = [{"type": name, "status": str(status)} for name, status in ({"Ready": True} | conditions).items()]
+    return {"metadata": {"name": "node-1"}, "status": {"conditions": listed}}
+
+
 def controller(replicas):
-    return {"metadata": {"name": "web", "namespace": "shop"}, "spec": {"replicas": replicas}}
+    return {
+        "metadata": {"name": "web", "namespace": "shop"},
+        "spec": {"replicas": replicas},
+        "status": {"availableReplicas": replicas},
+    }
 
 
 @pytest.fixture
@@ -48,13 +57,17 @@ def home(tmp_path):
 @pytest.fixture
 def items(monkeypatch):
     """The objects that the API lists, by resource."""
-    items = {}
+    items = {"nodes": [node()]}
     client = MagicMock()
     client.__aenter__.return_value.resource = lambda _, plural: SimpleNamespace(
         list=AsyncMock(return_value={"items": items.get(plural, [])}),
         get=AsyncMock(side_effect=lambda _: items[plural][0]),
     )
     monkeypatch.setattr(verify, "admin_client", lambda _: client)
+    cluster = MagicMock()
+    cluster.spec = Spec("demo")
+    for module in (verify, restored, kubeletswitch):
+        monkeypatch.setattr(module, "provider_of", lambda _: cluster)
     monkeypatch.setattr(verify, "probe_nodes", MagicMock())
     monkeypatch.setattr(deadline, "STALL_TIMEOUT", -1)
     return items
@@ -99,20 +112,33 @@ def test_a_backup_without_a_record_of_readiness_gets_a_warning_and_no_error(home
 
 
 @pytest.mark.parametrize("was_under_pressure", [False, True])
-def test_ready_workloads_do_not_count_on_a_node_that_has_come_under_pressure(
-    home, items, monkeypatch, was_under_pressure
-):
-    monkeypatch.setattr(verify, "provider_of", lambda _: SimpleNamespace(spec=Spec("demo"), is_running=lambda: True))
-    condition = {"type": "MemoryPressure", "status": str(was_under_pressure)}
-    items.update(pods=[pod()], nodes=[{"status": {"conditions": [condition]}}])
+def test_ready_workloads_do_not_count_on_a_node_that_has_come_under_pressure(home, items, was_under_pressure):
+    items.update(pods=[pod()], nodes=[node(MemoryPressure=was_under_pressure)])
     phase = verify.workloads(journal_of_up(home), QUIET, restarts_pods=False)
     phase.check()
-    condition["status"] = "True"
+    items["nodes"] = [node(MemoryPressure=True)]
     if was_under_pressure:
         phase.run()
     else:
         with pytest.raises(ClusterError, match="node-1 has MemoryPressure now"):
             phase.run()
+
+
+def test_a_restored_node_must_gain_no_condition(home, items):
+    saved = {POD: json.dumps(pod()).encode(), "/registry/minions/node-1": json.dumps(node()).encode()}
+    restored.record(saved, Spec("demo"), home)
+    items.update(pods=[pod("new")], nodes=[node(Ready=False)])
+    with pytest.raises(ClusterError, match="node-1 reports NotReady"):
+        restored.verify_recorded(home, QUIET)
+
+
+def test_restoring_one_key_keeps_the_record_of_an_unverified_restore(home, items):
+    restored.record({POD: json.dumps(pod()).encode()}, Spec("demo"), home)
+    key = "/registry/configmaps/shop/other"
+    restored.record({key: b"{}"}, Spec("demo"), home, [key])
+    items["replicasets"] = [controller(1)]
+    with pytest.raises(ClusterError, match="mk8s why replicaset/web"):
+        restored.verify_recorded(home, QUIET)
 
 
 def test_a_missing_workload_outlasts_ctrl_c_fails_once_and_is_named_until_it_is_deleted(home, items, monkeypatch):
@@ -137,7 +163,7 @@ def test_a_missing_workload_outlasts_ctrl_c_fails_once_and_is_named_until_it_is_
 
 def test_a_deployment_that_is_restored_alone_must_get_its_pods(home, items):
     key = "/registry/deployments/shop/web"
-    saved = controller(1) | {"kind": "Deployment", "status": {"readyReplicas": 1}}
+    saved = controller(1) | {"kind": "Deployment", "status": {"readyReplicas": 1, "availableReplicas": 1}}
     phase = restored.verify_now({key: json.dumps(saved).encode()}, Spec("demo"), home, QUIET, keys=[key], deleted=[key])
     items["deployments"] = [saved]
     with pytest.raises(ClusterError, match="mk8s why deployment/web -n shop"):
