@@ -258,8 +258,12 @@ class Nodes(Handle):
     def remove_node(self, node: str) -> None:
         """Remove a drained node's components, pods, network, files and credentials."""
 
-    def require_node_files(self) -> None:
-        """Raise ClusterError unless files can be copied to where one node's hostPath volumes find them."""
+    @abstractmethod
+    def copy_to_node(self, source: str, node: str, destination: str) -> int:
+        """Copy a path of this machine to the absolute path where a node's hostPath volumes find it, as ``docker cp``.
+
+        Return an exit code, or become the program that copies.
+        """
 
     @abstractmethod
     def enter(self, node: str, command: list[str]) -> int:

@@ -6,7 +6,7 @@ A usage error and upstream's programs record none. A flag is then blamed only if
 import re
 
 from minik8s.cluster.operations.health import lockouts
-from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.interface import Advice
 from minik8s.componentbase import exitcause
 
 #: The errors of a machine that has run out of something. No flag is at fault, even if they name its file.
@@ -35,7 +35,7 @@ def named_flag(line: str, arguments: list[str]) -> str:
     return ""
 
 
-def advice(provider: Provider, component: str, last_line: str) -> str:
+def advice(provider: Advice, component: str, last_line: str) -> str:
     """Return what follows from the last line of a component's log."""
     cause = exitcause.parse(last_line)
     if cause and cause.errno in _SHORTAGES:

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.interface import Data, Handle, Logs, Provider
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -61,7 +61,7 @@ def problems(provider: Provider) -> list[str]:
     return [*filter(None, [provider.disk_problem()]), *map(str, found)]
 
 
-async def find(provider: Provider) -> list[Lockout]:
+async def find(provider: Data) -> list[Lockout]:
     """Return a running cluster's lockouts. There are none to find if its API server does not answer this user."""
     try:
         config = Config.load(str(provider.kubeconfig))
@@ -71,7 +71,7 @@ async def find(provider: Provider) -> list[Lockout]:
         return []  # the callers report an API server that they cannot reach
 
 
-async def _find(client: Client, provider: Provider) -> list[Lockout]:
+async def _find(client: Client, provider: Data) -> list[Lockout]:
     flag = f" --name {provider.home.name}"
     try:
         if lockouts := of_store(await _get(client, "/debug/etcd/members"), flag):
@@ -101,12 +101,12 @@ async def _get(client: Client, path: str) -> Any:
         return await client.json("GET", path)
 
 
-def unknown_cause(provider: Provider, component: str) -> str:
+def unknown_cause(provider: Handle, component: str) -> str:
     """Return what stands in the place of advice that the evidence does not imply."""
     return f"no more is known of the cause; see the log: mk8s logs component/{component}{provider.cluster_flag}"
 
 
-def last_lines(provider: Provider, component: str, count: int) -> list[str]:
+def last_lines(provider: Logs, component: str, count: int) -> list[str]:
     """Return up to ``count`` distinct lines from the end of a component's log, without the frames of tracebacks."""
     if component not in provider.logged():
         return []
@@ -147,7 +147,7 @@ def of_store(document: dict[str, Any], flag: str = "") -> list[Lockout]:
     return lockouts
 
 
-async def _is_store_full(provider: Provider) -> bool:
+async def _is_store_full(provider: Data) -> bool:
     from minik8s.cluster.operations.store import storespace
 
     return provider.is_beside_data and await storespace.is_full(provider.home)
@@ -156,14 +156,14 @@ async def _is_store_full(provider: Provider) -> bool:
 # -- the components' requests --
 
 
-def _callers(provider: Provider) -> Iterator[_Caller]:
+def _callers(provider: Handle) -> Iterator[_Caller]:
     for node in provider.spec.node_names[:_PROBED_NODES]:
         yield _Caller(f"kubelet-{node}", f"system:node:{node}", ("system:nodes",), "kube-node-lease", node)
     for component, lease in (("scheduler", "kube-scheduler"), ("controllers", "kube-controller-manager")):
         yield _Caller(component, f"system:{lease}", (), "kube-system", lease)
 
 
-async def _try_list(admin: Client, component: str, provider: Provider) -> Lockout | None:
+async def _try_list(admin: Client, component: str, provider: Handle) -> Lockout | None:
     user, path = _LISTS[component]
     try:
         await admin.impersonating(user, timeout=_WRITE_TIMEOUT).request("GET", path, params={"limit": 1})
@@ -172,7 +172,7 @@ async def _try_list(admin: Client, component: str, provider: Provider) -> Lockou
     return None
 
 
-async def _try_lease(admin: Client, caller: _Caller, provider: Provider) -> Lockout | None:
+async def _try_lease(admin: Client, caller: _Caller, provider: Handle) -> Lockout | None:
     try:
         await _renew_as_dry_run(admin.impersonating(caller.user, caller.groups, timeout=_WRITE_TIMEOUT), caller)
     except ApiError as error:
@@ -219,7 +219,7 @@ async def _renew_as_dry_run(client: Client, caller: _Caller) -> None:
         await client.request("PUT", leases.path(caller.namespace, caller.lease), params=dry_run, body=lease)
 
 
-async def _missing_controller_role(client: Client, provider: Provider) -> Lockout | None:
+async def _missing_controller_role(client: Client, provider: Handle) -> Lockout | None:
     """Return the lockout of a controller that has its default ClusterRole or its binding, but not both."""
 
     async def names(plural: str) -> set[str]:
@@ -239,7 +239,7 @@ async def _missing_controller_role(client: Client, provider: Provider) -> Lockou
     return _forbidden(name.removeprefix(_CONTROLLER_ROLES), f"the {kind} {name} is missing", provider)
 
 
-def _forbidden(component: str, reason: str, provider: Provider) -> Lockout:
+def _forbidden(component: str, reason: str, provider: Handle) -> Lockout:
     remedy = (
         "an API server restores the default roles and bindings when it starts: "
         f"mk8s kill apiserver-0 --name {provider.home.name}"

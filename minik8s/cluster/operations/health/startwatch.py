@@ -15,7 +15,7 @@ from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import _crashes, lockouts
 from minik8s.cluster.operations.health.lockouts import Lockout, last_lines
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import DOWN, Provider
+from minik8s.cluster.providers.interface import DOWN, Data, Handle, Provider
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -179,12 +179,12 @@ class StartWatch:
         return ClusterError("\n".join([str(error), *causes])) if causes else error
 
 
-def is_repairable(provider: Provider) -> bool:
+def is_repairable(provider: Data) -> bool:
     """Return whether a cluster that has failed to resume must run on: its store answers, or other machines need it."""
     return bool(storepeers.load(provider.home).others) or store_answers(provider)
 
 
-def store_answers(provider: Provider) -> bool:
+def store_answers(provider: Data) -> bool:
     """Return whether a quorum of the store answers: directly or, if it has no member here, through the API."""
     from minik8s.cluster.operations.store import repair
 
@@ -194,7 +194,7 @@ def store_answers(provider: Provider) -> bool:
     return asyncio.run(_api_reaches_store(provider))
 
 
-async def _api_reaches_store(provider: Provider) -> bool:
+async def _api_reaches_store(provider: Handle) -> bool:
     try:
         async with Client(Config.load(str(provider.kubeconfig)), user_agent="mk8s-up") as client:
             await client.request("GET", "/readyz/etcd")

@@ -17,7 +17,7 @@ from minik8s.cluster.planning.machine import name as machine_name
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import snapshotschedule
-from minik8s.cluster.providers.interface import Provider, Row
+from minik8s.cluster.providers.interface import Advice, Handle, Provider, Row
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
@@ -101,7 +101,7 @@ def _unreachable_host(spec: Spec, report: Status) -> list[str]:
         return [str(error)]
 
 
-def network_overlaps(provider: Provider) -> list[str]:
+def network_overlaps(provider: Advice) -> list[str]:
     """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
     return provider.network_overlaps()
 
@@ -214,7 +214,7 @@ def _faults(home: Home, report: Status) -> dict[str, str]:
     return cut_off | dict.fromkeys(report.paused, "paused")
 
 
-async def _nodes(provider: Provider, report: Status) -> list[NodeRow]:
+async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
     """List the real nodes, and count the hollow ones in the report. A failure becomes one of the report's problems."""
     spec = provider.spec
     kubeconfig = provider.kubeconfig if is_control_plane(spec) else nodes_kubeconfig(spec, provider.home)

@@ -42,6 +42,12 @@ _STATIC_PODS = {
     "scheduler": "kube-scheduler",
     "controllers": "kube-controller-manager",
 }
+#: A directory creates the destination as its copy, and a file goes into one that ends with a slash. ``dirname``
+#: ignores such a slash unless a name, here ``x``, follows it.
+_COPY = """
+if [ -d "$1" ]; then parent=$(dirname "$2"); else parent=$(dirname "$2x"); fi
+umask 022 && mkdir -p "$parent" && exec cp -RP --remove-destination --preserve=mode,timestamps "$1" "$2"
+"""
 
 
 class _Pod(NamedTuple):
@@ -174,6 +180,14 @@ class KubeadmProvider(AddonPodsProvider):
     def require_removable(self, node: str) -> None:
         if node == control_plane(self.spec):
             raise ClusterError(f"{node} runs the control plane and holds the store, so it cannot be removed")
+
+    def copy_to_node(self, source: str, node: str, destination: str) -> int:
+        """Run ``cp`` among the node's own files. It reaches the source through a descriptor."""
+        self.require_running()
+        directory, name = os.path.split(source.rstrip("/"))
+        descriptor = os.open(directory or ".", os.O_PATH)
+        os.set_inheritable(descriptor, True)
+        return self.enter(node, ["sh", "-c", _COPY, "cp", f"/proc/self/fd/{descriptor}/{name}", destination])
 
     def enter(self, node: str, command: list[str]) -> int:
         return nsenter.run(self.spec, self.home, node, command, self._namespaces(node))

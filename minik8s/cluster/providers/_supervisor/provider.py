@@ -154,6 +154,11 @@ class SupervisedProvider(Provider):
 
         self.in_network(partial(teardown.remove_node, self.home, self.spec, node))
 
+    def copy_to_node(self, source: str, node: str, destination: str) -> int:
+        from minik8s.cluster.providers._supervisor import hostpaths
+
+        return hostpaths.copy(self.spec, self.home, source, node, destination)
+
     def enter(self, node: str, command: list[str]) -> int:
         from minik8s.cluster.providers._supervisor import nsenter
 

@@ -475,7 +475,7 @@ class ComposeProvider(Provider):
         purge = ("-m", "minik8s.kubelet._containerized", "--purge", f"--endpoint={dockerhost.DEFAULT}")
         self._on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
 
-    def require_node_files(self) -> None:
+    def copy_to_node(self, source: str, node: str, destination: str) -> int:
         raise ClusterError(
             "under Compose a hostPath is a path of Docker's machine, for all nodes: copy the files there"
         )
