@@ -35,7 +35,7 @@ class Restarts(NamedTuple):
 
 
 async def await_components(cluster: Components, client: Client, restarts: Restarts, progress: Progress) -> None:
-    """Raise ClusterError if one does not become ready, and note what cannot be checked. Call in the cluster's network."""
+    """Raise ClusterError if one stays unready, and note what cannot be checked. Call in the cluster's network."""
     async with progress.spinning("waiting for the restarted components"):
         started = await _await_ready(cluster, restarts, progress)
         kubelets = {f"kubelet-{node}": node for node in cluster.spec.node_names}
