@@ -35,11 +35,13 @@ from minik8s.cluster.operations.store import datadirs, livestore, rejoin, repair
 from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
+from minik8s.cluster.providers.interface import Handle
 from minik8s.cluster.providers.registry import provider_for, provider_of, store_members
 from minik8s.cluster.state import disk, failure, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind, classify
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged, HostBridge, Rootless
 from minik8s.componentbase.host import statefile
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -65,7 +67,8 @@ def save(home: Home, file: Path, progress: Progress) -> None:
         Inventory(home).require_data()
         datadirs.finish_rebuild(home)
         spec = repair.local_spec(home)
-        with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=spec.rootless)
+        is_rootless = isinstance(spec.network, Rootless)
+        with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=is_rootless)
     if spec.runtime != "native":
         progress.note(f"the images in {spec.runtime} are not in the backup")
 
@@ -93,7 +96,7 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
             progress.note(note)
         (scratch / _HEADER).write_bytes(orjson.dumps(header))
         versions = _volume_versions(home)
-        _save_store(home, spec, scratch / _STORE)
+        _save_store(provider_of(home), scratch / _STORE)
         stored = datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
         _check_volumes(contents, localize.volumes(stored.values, spec, home), home, progress)
 
@@ -161,13 +164,14 @@ def _check_volumes(contents: Inventory, volumes: list[localize.Volume], home: Ho
                 )
 
 
-def _save_store(home: Home, spec: Spec, target: Path) -> None:
+def _save_store(provider: Handle, target: Path) -> None:
+    home = provider.home
+    spec = provider.spec
     if member := repair.answering_member(home, spec):
         asyncio.run(_download_snapshot(home, member, target))
-    elif provider_of(home).is_running():
+    elif provider.is_running():
         raise ClusterError(
-            f"the store does not answer; to save its files, stop it first: {provider_of(home).stop_command}"
-            + disk.hint(home)
+            f"the store does not answer; to save its files, stop it first: {provider.stop_command}{disk.hint(home)}"
         )
     else:
         datadirs.export(home, repair.newest_of_quorum(home, spec).source, target)
@@ -359,9 +363,11 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
     if not is_valid:
         raise _archive.InvalidArchive(f"{staged.spec_file.name} is invalid")
     spec.name = staged.name
-    spec.rootless = spec.bridged and spec.runtime != "docker" and not has_root()
-    if spec.rootless:
-        spec.settings.pop("subnet", None)
+    if isinstance(spec.network, Bridged):
+        needs_namespace = spec.runtime != "docker" and not has_root()
+        spec.network = Rootless() if needs_namespace else HostBridge()
+        if needs_namespace:
+            del spec.config.subnet
     return spec
 
 

@@ -33,6 +33,7 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Worker
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import trees
 from minik8s.kubeclient import ApiError, Client, TransportError
@@ -62,7 +63,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
     home = journal.home
     provider = provider_of(home)
     spec = provider.spec
-    if spec.is_worker:
+    if isinstance(spec.role, Worker):
         raise ClusterError("this machine is a worker: run this command on a control plane")
     if not provider.is_beside_data:
         provider.require_restartable(_COMMAND)

@@ -14,6 +14,7 @@ from minik8s.cluster.operations.recovery import restored
 from minik8s.cluster.operations.store import datadirs, livestore, rebuilding, repair, snapshots
 from minik8s.cluster.operations.store.datadirs import Contents
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
@@ -60,17 +61,19 @@ def restore_snapshot(
 
         live = Phase("write", "write the snapshot's objects to the running store", write)
         offline = Phase("rebuild", "rebuild the store with the snapshot's objects", rebuild, check=source)
-        phases = [live if member else offline, _verification(wanted, keys, spec, home, progress)]
+        phases = [live if member else offline, _verification(provider_of(home), wanted, keys, progress)]
         runner.run(phases, journal, progress, dry_run=dry_run)
         return sum(counts)
 
 
-def _verification(wanted: snapshots.Snapshot, keys: list[str], spec: Spec, home: Home, progress: Progress) -> Phase:
+def _verification(provider: Handle, wanted: snapshots.Snapshot, keys: list[str], progress: Progress) -> Phase:
     """Choose the phase that waits for the ``wanted`` workloads and, with ``keys``, for those that stay."""
+    home = provider.home
+    spec = provider.spec
     contents = repair.examine(home, spec).newest() if keys else None
     present = contents.values if contents else {}
     values = {**present, **wanted}
-    if not provider_of(home).is_running():
+    if not provider.is_running():
         return restored.verify_later(partial(restored.record, values, spec, home, keys))
     if repair.corrupt_keys(values):  # the components that list them wait
         advice = f"the workloads are not verified, since more objects are corrupt: mk8s store check --name {home.name}"
@@ -109,7 +112,7 @@ def _restorable(
 
 def _for_this_cluster(saved: snapshots.Snapshot, spec: Spec, home: Home) -> snapshots.Snapshot:
     """Adapt a snapshot to what changed since it was saved: the cluster's folder and subnet, and its removed nodes."""
-    removed_nodes = {f"{_ROOT}minions/{node}" for node in spec.settings.get("removed", ())}
+    removed_nodes = {f"{_ROOT}minions/{node}" for node in spec.config.removed_nodes}
     localized = saved | localize.changes(saved, spec, home)
     return {key: value for key, value in localized.items() if key not in removed_nodes}
 
