@@ -93,5 +93,5 @@ SCENARIOS = {
     "join": (join, "directory,register,start"),
     "join-again": (join_again, "directory,renew,stop,start,verify-workloads"),
     "join-control-plane": (join_control_plane, "directory,register,start"),
-    "create": (create, "launch,wait"),
+    "create": (create, "directory,supervisor,addresses,network,certificates,nodes,processes,wait"),
 }

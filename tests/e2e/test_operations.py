@@ -27,24 +27,28 @@ from tests.e2e.running import ROOT, eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long, pytest.mark.timeout(900)]
 
+LAUNCH = "directory,supervisor,addresses,network,relocate,certificates,nodes,processes"
 #: Command -> its phases.
 OPERATIONS = {
     "rotate-ca": "stop,revoke,keys,derive,start,tokens,machines,verify-workloads,verify-traffic",
     "snapshot restore saved": "write,verify-workloads",
     "backup restore {folder}/saved.tgz --replace": "unpack,derive,record-workloads,stop,set-aside,move-in,clean-up",
-    "up --config {folder}/cluster.yaml": "settings,end-faults,launch,wait,verify-workloads",
-    "up": "launch,wait",  # of the stopped cluster
+    "up --config {folder}/cluster.yaml": f"settings,end-faults,{LAUNCH},wait,verify-workloads",
+    "up": f"{LAUNCH},wait",  # of the stopped cluster
     "upgrade": "supervisor,components,verify-workloads",
     **{name: phases for name, (_, phases) in SCENARIOS.items()},
 }
+#: In an existing cluster these find their work done, so only a new one gets faults there.
+ONLY_WHEN_NEW = {"directory", "network", "relocate", "certificates", "nodes"}
 CASES = [
     pytest.param(command, phase, fault, id=f"{command.split()[0]}-{phase}-{fault}")
     for command, phases in OPERATIONS.items()
     for phase in phases.split(",")
+    if not (command.startswith("up") and phase in ONLY_WHEN_NEW)
     for fault in ("fail", "kill")
 ]
 #: Ctrl-C takes the path of a failure, except that it leaves nothing of a new cluster. It is in every sample.
-CTRL_C = pytest.param("create", "launch", "interrupt", id="create-launch-interrupt")
+CTRL_C = pytest.param("create", "processes", "interrupt", id="create-processes-interrupt")
 SEED = os.environ.get("MK8S_OPERATION_FAULTS", "41")
 #: Only a rotation can lock the webhook out, so the sample always has one.
 ROTATIONS = [case for case in CASES if case.id.startswith("rotate-ca")]
@@ -200,14 +204,14 @@ def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(
         assert "interrupted" in done.stdout + done.stderr
         assert not machine.home.path.exists()
         assert subprocess.check_output(["ip", "netns", "pids", lan.namespace(machine.name)]) == b""
-    elif fault == "fail" and not machine.home.path.exists():  # as before a join
+    elif fault == "fail" and not machine.home.path.exists():  # as before a join, or before the first process
         assert machine is not guarded
-        assert "the changes were undone" in done.stderr
+        assert command == "create" or "the changes were undone" in done.stderr
     elif fault == "fail":
         assert must_repeat == ("repeat the command" in done.stderr)
     if must_repeat:
         machine.mk8s(*arguments, timeout=600)
-    elif command == "up" and "the started processes were stopped" in done.stderr:  # as it was before
+    elif command == "up" and "the cluster keeps running" not in done.stderr:  # it is stopped, as it was before
         guarded.up()
     elif command.startswith("up"):
         assert guarded.spec.settings.get("flags", {}) == flags

@@ -6,8 +6,8 @@ until they have had their effect, and raise ClusterError with what the user can 
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, ExitStack
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
@@ -94,6 +94,27 @@ class Startup:
     findings: "dict[str, Finding]" = field(default_factory=dict)
 
 
+class Action(NamedTuple):
+    """A step of a start, which ``up`` runs as a phase. ``description`` follows the word "would" in a dry run.
+
+    ``abort`` frees what the action holds for later ones. It is called if this action or anything after it fails.
+    """
+
+    name: str
+    description: str
+    run: Callable[[], object]
+    abort: Callable[[], object] | None = None
+
+
+class Launch(NamedTuple):
+    """The actions of one start, in order. Each does only what is missing, so that they can be repeated."""
+
+    #: These give the cluster its addresses, and store its spec.
+    prepare: Sequence[Action]
+    #: These start the components. Until then, a stopped store's data may still be changed.
+    start: Sequence[Action]
+
+
 class Foreground(Protocol):
     """A component on our standard streams, which starts at the first :meth:`restart`, with ``command``."""
 
@@ -154,13 +175,33 @@ class Handle(ABC):
 class Lifecycle(Handle):
     """Starts, upgrades and stops the cluster. The caller holds its lock."""
 
-    @abstractmethod
-    def preflight(self, startup: Startup) -> None:
-        """Raise ClusterError if this machine cannot run the cluster. Create nothing."""
+    def complete_spec(self) -> None:
+        """Fill in the parts of a desired spec that depend on this machine. Call before :meth:`preflight`."""
 
     @abstractmethod
-    def starting(self, startup: Startup) -> AbstractContextManager[None]:
-        """Give the cluster its addresses and store its spec. After the block, start the components that are missing."""
+    def preflight(self, startup: Startup) -> None:
+        """Raise ClusterError if this machine cannot run the cluster. Change nothing."""
+
+    @abstractmethod
+    def launch(self, startup: Startup, *, is_running: bool) -> Launch:
+        """Return the actions that start the missing components, and run none."""
+
+    @contextmanager
+    def starting(self, startup: Startup) -> Iterator[None]:
+        """Run :meth:`launch` around a block, for programs that have no runner."""
+        self.complete_spec()
+        launch = self.launch(startup, is_running=self.is_running())
+        try:
+            for action in launch.prepare:
+                action.run()
+            yield
+            for action in launch.start:
+                action.run()
+        except BaseException:
+            for action in reversed([*launch.prepare, *launch.start]):
+                if action.abort:
+                    action.abort()
+            raise
 
     async def install_addons(self, client: "Client", progress: Progress) -> None:
         """Create the objects of the components that run in pods, if any. Called once the API server answers."""
@@ -235,7 +276,7 @@ class Components(Handle):
 
 
 class Nodes(Handle):
-    """Enters and removes nodes. :meth:`Lifecycle.starting` adds them."""
+    """Enters and removes nodes. :meth:`Lifecycle.launch` adds them."""
 
     @property
     def shares_host_network(self) -> bool:
@@ -369,5 +410,9 @@ class Advice(Handle):
         return disk.problem(self.home)
 
 
-class Provider(Lifecycle, Components, Nodes, Faults, Logs, Images, Data, Advice):
+class Diagnosis(Components, Logs, Data, Advice):
+    """What it takes to find out why a cluster does not work."""
+
+
+class Provider(Lifecycle, Nodes, Faults, Images, Diagnosis):
     """Runs one cluster: the sum of the interfaces above."""

@@ -77,6 +77,36 @@ def test_settings_that_fail_go_back_where_that_is_safe(tmp_path, settings, goes_
     assert bool(unfinished(home)) == (was_killed or not goes_back)
 
 
+#: What 0.5.0 left when it was killed during ``up --config``, without the workloads.
+FORMER_JOURNAL = """{"command":"mk8s up --name halfway --config FILE","phase":"wait","facts":{"previous":{
+"file-versions":null,"synced":null,"nodes":null,"ingress-stand-in":null,"ingress-trusted-proxies":null,"hosts":null,
+"replaced-flags":null,"disabled-addons":null,"validity":null,"flags":null,"names":null,"published":null,
+"snapshots":null,"dual":null,"proxy":null}}}"""
+
+
+def test_a_journal_under_its_former_name_is_undone_and_then_finished(tmp_path):
+    home = Home("halfway", tmp_path)
+    home.create()
+    Spec("halfway", settings={"flags": {"scheduler": ["--v=2"]}}).save(home)
+    (home.run / "operation-flags.json").write_text(FORMER_JOURNAL)
+
+    def repeat(launch):
+        journal = journal_of_up(home)
+        change = reconfiguration.Change(Spec.load(home), Spec.load(home), journal, QUIET, is_requested=True)
+        phases = [*change.phases(runner.nothing), runner.Phase("launch", "", launch, undo=runner.nothing)]
+        runner.run(phases, journal, QUIET)
+
+    def crash():
+        raise ClusterError("it crashes")
+
+    with pytest.raises(ClusterError, match="the changes were undone"):
+        repeat(crash)
+    assert not Spec.load(home).config.flags
+    assert len(unfinished(home)) == 1
+    repeat(runner.nothing)
+    assert not unfinished(home)
+
+
 @pytest.mark.long
 def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_path):
     home = stopped_cluster(tmp_path)

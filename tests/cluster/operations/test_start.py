@@ -5,9 +5,9 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases.start import Start
 from minik8s.cluster.operations.health import startwatch
-from minik8s.cluster.operations.lifecycle import down
+from minik8s.cluster.operations.lifecycle import _aftermath, down
+from minik8s.cluster.state import failure
 
 
 @pytest.mark.parametrize(
@@ -16,17 +16,20 @@ from minik8s.cluster.operations.lifecycle import down
         ("nothing", False, ClusterError, [{"discard": True, "purge": True}]),
         ("nothing", True, KeyboardInterrupt, [{"discard": True, "purge": True}]),
         ("nothing", True, ClusterError, [{"discard": False, "purge": False}]),
+        ("full disk", True, ClusterError, [{"discard": True, "purge": False}]),
         ("directory", False, ClusterError, [{"discard": True, "purge": False}]),
         ("damaged", True, ClusterError, [{"discard": False, "purge": False}]),
         ("stopped", False, ClusterError, [{"discard": False, "purge": False}]),
         ("stopped", True, KeyboardInterrupt, [{"discard": False, "purge": False}]),
         ("stopped", True, ValueError, []),
+        ("running", True, KeyboardInterrupt, []),
     ],
 )
 def test_it_keeps_what_was_there_and_logs_that_explain_the_failure(monkeypatch, before, launched, error, stops):
-    startup = Mock(launched=launched, stored=Mock() if before in ("stopped", "damaged") else None)
-    startup.home.path.exists.return_value = before != "nothing"
+    startup = Mock(launched=launched, stored=Mock() if before in ("stopped", "damaged", "running") else None)
+    start = Mock(startup=startup, is_usable=False, was_running=before == "running", had_directory=before != "nothing")
     monkeypatch.setattr(down, "abort_start", Mock())
+    monkeypatch.setattr(failure, "disk_hint", lambda home: "full" if before == "full disk" else "")
     monkeypatch.setattr(startwatch, "is_repairable", lambda provider: before == "stopped")
-    Start(Mock(is_running=bool, repair_advice=str), startup).launch.recover(error("failed"))
+    _aftermath.recover(Mock(repair_advice=str), start, error("failed"))
     assert [call.kwargs for call in down.abort_start.mock_calls] == stops

@@ -11,6 +11,13 @@ from minik8s.componentbase.host import statefile
 
 #: While a cluster has the record of this operation, it has not been replaced, so ``up`` abandons the operation.
 RESTORE_BACKUP = "restore-backup"
+UP = "up"
+#: What ``up`` does before its own list of phases, or for the phase of another operation.
+UP_PART = "up-part"
+UPGRADE = "upgrade"
+JOIN = "join"
+#: The names under which earlier releases record an operation.
+_FORMER_NAMES = {UP: "flags"}
 
 
 class Journal:
@@ -25,7 +32,8 @@ class Journal:
         self.home = home
         self.command = command
         self._file = home.journal(operation)
-        self._earlier = _read(self._file)
+        self._former_file = home.journal(_FORMER_NAMES[operation]) if operation in _FORMER_NAMES else None
+        self._earlier = (self._former_file and _read(self._former_file)) or _read(self._file)
         self.facts: dict[str, Any] = dict(self._earlier.get("facts", {}))
 
     @property
@@ -39,11 +47,24 @@ class Journal:
             self._durable = self._durable or any(self.facts.values())
             record = {"command": self.command, "phase": phase, "facts": self.facts}
             statefile.write(self._file, orjson.dumps(record), durable=self._durable)
+            self._remove(self._former_file)
+
+    def require_arguments(self, arguments: str) -> None:
+        """Say what a repetition needs besides the plain command."""
+        self.command += f" {arguments}"
+
+    def commit(self, phase: str) -> None:
+        """Forget the facts from before the first change, so that no repetition goes back there from this phase."""
+        self.facts.clear()
+        self.begin(phase)
 
     def finish(self, moved_to: Home | None = None) -> None:
         """Remove the record. ``moved_to`` is where the cluster's directory is, if it has moved."""
-        file = moved_to.run / self._file.name if moved_to else self._file
-        if file.exists():
+        self._remove(self._former_file)
+        self._remove(moved_to.run / self._file.name if moved_to else self._file)
+
+    def _remove(self, file: Path | None) -> None:
+        if file and file.exists():
             file.unlink()
             if self._durable:
                 statefile.sync(file.parent)
@@ -57,8 +78,18 @@ class Journal:
 
 
 def journal_of_up(home: Home) -> Journal:
-    """Return the journal of a start. It is named after the changes of flags, which were the first to have one."""
-    return Journal(home, "flags", f"mk8s up --name {home.name}", durable=False)
+    return Journal(home, UP, f"mk8s up --name {home.name}", durable=False)
+
+
+def journal_of_up_part(home: Home) -> Journal:
+    return Journal(home, UP_PART, f"mk8s up --name {home.name}", durable=False)
+
+
+def supersede(home: Home, operation: str) -> bool:
+    """End an unfinished operation for which the caller has left nothing to do. Return whether there was one."""
+    journal = Journal(home, operation, "")
+    journal.finish()
+    return journal.is_unfinished
 
 
 def unfinished(home: Home) -> list[str]:

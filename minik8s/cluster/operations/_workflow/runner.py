@@ -60,8 +60,26 @@ def run(
 
     ``checks`` run before the phases' own. ``explained`` adds the causes to a phase's error, before anything is undone.
     """
-    with locked(journal.home, progress, dry_run=dry_run), contextlib.ExitStack() as cleanup:
-        cleanup.callback(ports.release)
+    try:
+        run_part(phases, journal, progress, dry_run=dry_run, checks=checks, explained=explained)
+    finally:
+        ports.release()
+
+
+def run_part(
+    phases: Sequence[Phase],
+    journal: Journal,
+    progress: Progress,
+    *,
+    dry_run: bool = False,
+    checks: Sequence[Step] = (),
+    explained: Callable[[ClusterError], ClusterError] = lambda error: error,
+) -> None:
+    """Like :func:`run`, for phases that precede an operation's list, or that one of its phases or undos consists of.
+
+    The ports that were claimed stay so.
+    """
+    with locked(journal.home, progress, dry_run=dry_run):
         for check in filter(None, (*checks, *(phase.check for phase in phases))):
             check()
         if dry_run:

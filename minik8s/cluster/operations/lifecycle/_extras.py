@@ -2,13 +2,14 @@
 
 from functools import partial
 
-from minik8s.cluster.operations._phases.start import Extras, Start
+from minik8s.cluster.operations._phases.start import Extras, Start, phase_of
 from minik8s.cluster.operations._podowners import with_pod_owners
-from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal
+from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal, supersede
 from minik8s.cluster.operations._workflow.runner import Phase, nothing
+from minik8s.cluster.operations.lifecycle import relocation
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import Provider, Startup
+from minik8s.cluster.providers.interface import Action, Provider, Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Creator, Joined, Kubeadm, Origin, OwnStore, Standalone, Worker
 
@@ -49,10 +50,11 @@ def settings(start: Start, journal: Journal) -> Extras:
     from minik8s.cluster.operations._phases import reconfiguration
 
     if startup.stored is None:
-        return Extras(checks=[partial(reconfiguration.record_versions, spec)])
+        reconfiguration.record_versions(spec)
+        return Extras()
     is_requested = startup.options.sets_flags
     if differs:
-        journal.command += " --config FILE" if is_requested else " with the same flags"
+        journal.require_arguments("--config FILE" if is_requested else "with the same flags")
     change = reconfiguration.Change(spec, startup.stored, journal, startup.progress, is_requested=is_requested)
     waits = []
     if isinstance(spec.layout, Kubeadm):
@@ -79,8 +81,7 @@ def sharing(start: Start, journal: Journal) -> Extras:
     store_settings = settingssync.publisher(spec, home, progress, confirm=startup.options.sets_flags)
 
     def publish() -> None:
-        journal.facts.clear()  # once others may have the new settings, no repetition must go back to the old
-        journal.begin("publish")
+        journal.commit("publish")  # others may have the new settings from now on
         store_settings()
 
     adopt = partial(settingssync.catch_up, spec, home)
@@ -94,13 +95,11 @@ def sharing(start: Start, journal: Journal) -> Extras:
 
 def finish_restore(home: Home, progress: Progress) -> None:
     """Once a cluster has started, abandon an unfinished restore, or verify the workloads of a finished one."""
-    journal = Journal(home, RESTORE_BACKUP, "")
     if home.restoring.exists():  # it has the backup's keys
         from minik8s.cluster.operations.lifecycle import down
 
         with_pod_owners(Home(home.name, home.restoring), partial(down.remove_folder, home.restoring))
-    if journal.is_unfinished:
-        journal.finish()
+    if supersede(home, RESTORE_BACKUP):
         progress.note("abandoned an unfinished mk8s backup restore, which had replaced nothing")
     if home.unverified_restore.exists():
         from minik8s.cluster.operations.recovery import restored
@@ -109,16 +108,48 @@ def finish_restore(home: Home, progress: Progress) -> None:
 
 
 def start_of(provider: Provider, startup: Startup) -> Start:
-    """Return the start that suits this machine's role."""
-    match startup.stored and startup.stored.role:
-        case Joined():
-            from minik8s.cluster.operations.lifecycle._joinedstart import JoinedStart
+    """Return the start that suits this machine's role, and complete its spec."""
+    was_running = provider.is_running()
+    role = startup.stored and startup.stored.role
+    if isinstance(role, Joined):
+        from minik8s.cluster.operations.lifecycle._joinedstart import JoinedStart
 
-            return JoinedStart(provider, startup, catches_up=not startup.spec.is_worker)
-        case Origin():
-            from minik8s.cluster.operations.store import rejoin
+        return JoinedStart(provider, startup, was_running=was_running)
+    launch = provider.launch(startup, is_running=was_running)
+    actions = [*launch.prepare, *_relocation(startup), *launch.start]
+    if isinstance(role, Origin):
+        actions = _returning(startup, actions)
+    start = Start(provider, startup, list(map(phase_of, actions)), was_running=was_running)
+    start.complete_spec()
+    return start
 
-            prepare = rejoin.preparation_of(startup.spec)
-            returning = partial(rejoin.returning, startup.home, startup.spec, startup.progress, prepare)
-            return Start(provider, startup, returning)
-    return Start(provider, startup)
+
+def _relocation(startup: Startup) -> list[Action]:
+    """Return the action for data that was there before. Only the new addresses show whether it has work to do."""
+    home = startup.home
+
+    def update_store() -> None:
+        if home.relocating.exists() and not startup.running_components:
+            relocation.update_store(home, startup.spec, startup.progress)
+
+    description = "update the stored objects, if the directory or the addresses have changed"
+    return [Action("relocate", description, update_store)] if home.path.exists() else []
+
+
+def _returning(startup: Startup, launch: list[Action]) -> list[Action]:
+    """Surround the launch of a machine that others may have joined."""
+    from minik8s.cluster.operations.store import rejoin
+
+    home = startup.home
+    prepare = rejoin.preparation_of(startup.spec)
+    learners: list[tuple[str, str]] = []
+
+    def check_in() -> None:
+        learners[:] = rejoin.check_in(home, startup.spec, startup.progress, prepare)
+
+    promote = partial(rejoin.promote, home, learners, startup.progress)
+    return [
+        Action("rejoin", "check this machine's address, and its place in the store", check_in),
+        *launch,
+        Action("promote", "make voters of its store members that are learners", promote),
+    ]

@@ -3,18 +3,18 @@
 A module that only some starts need is imported where it is chosen, so that the others begin sooner.
 """
 
+import copy
 from collections.abc import Callable
+from functools import partial
 from typing import TypeVar
 
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations import _layermigration
-from minik8s.cluster.operations.lifecycle import orphans, relocation
+from minik8s.cluster.operations.lifecycle import _site
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.interface import Startup
-from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import system
@@ -28,9 +28,17 @@ def place(options: UpOptions, home: Home, progress: Progress, run: Callable[[Sta
     stored = Spec.load(home) if home.exists() else None
     if stored is None and not home.temporary:
         placement.require_free_name(home)
-        if not options.dry_run:
-            _remove_predecessor(home, progress)
-    if orchestrator := placement.choose(options, stored, progress):
+    orchestrator = placement.choose(options, stored, progress)
+
+    def check_options() -> None:
+        if orchestrator:
+            orchestrator.desired_spec(copy.deepcopy(options), home, copy.deepcopy(stored))
+        else:
+            desired_spec(home.name, copy.deepcopy(options), copy.deepcopy(stored), "")
+
+    prepare = partial(_site.prepare, home=home, progress=progress, dry_run=options.dry_run, checks=[check_options])
+    prepare([] if stored else _site.predecessor(home, progress))
+    if orchestrator:
         return run(Startup(options, home, progress, orchestrator.desired_spec(options, home, stored), stored, ""))
     if options.kubernetes_version is not None:
         from minik8s.cluster.operations.lifecycle import releases
@@ -38,9 +46,7 @@ def place(options: UpOptions, home: Home, progress: Progress, run: Callable[[Sta
         releases.select_control_plane(options, progress)
 
     def run_here(netns_error: str) -> _T:
-        if not options.dry_run:
-            relocation.claim(home, stored, progress)
-            _layermigration.run_if_needed(progress)
+        prepare([*_site.claim(home, stored, progress), *_site.layers(progress)])
         spec = desired_spec(home.name, options, stored, netns_error)
         if stored is None and options.system_pods != "none":
             from minik8s.cluster.operations.lifecycle import kindlayout
@@ -66,11 +72,3 @@ def with_network_rights(home: Home, stored: Spec | None, runtime: str | None, wo
             raise
         netns_error = f"{network.netns_error()}, and {error}"
     return work(netns_error)
-
-
-def _remove_predecessor(home: Home, progress: Progress) -> None:
-    """Remove what still runs of a cluster that was deleted from this directory, which would use the new one's files."""
-    if not inventory.is_cluster(home) and orphans.of(home):
-        from minik8s.cluster.operations.lifecycle.down import remove_orphan
-
-        remove_orphan(home, progress)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations.lifecycle import relocation, up
+from minik8s.cluster.operations.lifecycle import _site, up
 from minik8s.cluster.processes import boot, control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_for
@@ -69,7 +69,7 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
         return
     with failure.exclusively(home, progress.note):
         spec = Spec.load(home)
-        relocation.claim(home, spec, progress)
+        _site.prepare(_site.claim(home, spec, progress), home, progress)
         up.start(up.UpOptions(home.name), home, spec, progress, network.netns_error())
         ports.release()
     try:

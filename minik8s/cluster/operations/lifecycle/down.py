@@ -11,8 +11,7 @@ from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations import faults
 from minik8s.cluster.operations._podowners import with_pod_owners
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow import journal, runner
 from minik8s.cluster.operations.lifecycle import orphans
 from minik8s.cluster.operations.store.datadirs import put_aside
 from minik8s.cluster.processes import control
@@ -132,7 +131,7 @@ def _take_down(home: Home, progress: Progress, grace_period: float | None, *, pu
     except StopInterrupted:
         was_running = True
         was_interrupted = True
-    Journal(home, "upgrade", "").finish()  # the next start has one version
+    journal.supersede(home, journal.UPGRADE)  # the next start has one version
     if purge and home.path.exists():
         if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
             kubeconfig.forget(home)

@@ -23,7 +23,7 @@ from minik8s.cluster.machines.supervisor import MODULE
 from minik8s.cluster.operations import _layermigration
 from minik8s.cluster.operations._phases import verify
 from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.journal import JOIN, Journal
 from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
@@ -88,7 +88,7 @@ def _run(options: JoinOptions, progress: Progress, *, dry_run: bool) -> None:
     home = Home(options.name)
     with runner.locked(home, progress, dry_run=dry_run):
         command = f"mk8s join {options.server} --name {home.name}, with its token and other flags"
-        journal = Journal(home, "join", command)
+        journal = Journal(home, JOIN, command)
         choose = _phases_of_return if home.exists() else _phases_of_first_join
         phases = choose(journal, options, progress)
         journal.facts["begun"] = True

@@ -23,6 +23,17 @@ _COPYING = ".copying"
 _RUNTIME_STATE = ("containerd", "nodes/*/native", "nodes/*/docker", "nodes/*/upstream")
 
 
+def needs_claim(home: Home, spec: Spec | None) -> bool:
+    """Return whether :func:`claim` may change anything. Raises ClusterError if it would not, and a disk is missing."""
+    has_lost_spec = spec is None and any(home.path.glob("etcd/*"))
+    is_unrecorded = spec is not None and not (home.path / origin.LOCATION).exists()
+    if has_lost_spec or is_unrecorded or origin.former(home.path) or (home.path / _COPYING).exists():
+        return True
+    contents = inventory.Inventory(home)
+    contents.require_data()
+    return bool(contents.links) and contents.is_duplicate()
+
+
 def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
     """Detach an existing directory from the place where it last ran, if that is another. Changes and saves ``spec``."""
     if spec and spec.host_is_node:

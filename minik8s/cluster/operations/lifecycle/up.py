@@ -4,17 +4,19 @@
 clusters have. A ``Provider`` runs the cluster's processes.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from minik8s.cluster.operations._phases.start import Start
 from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import journal_of_up
+from minik8s.cluster.operations._workflow.journal import UP_PART, journal_of_up, journal_of_up_part, supersede
+from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.lifecycle import _extras, _placement
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
-from minik8s.cluster.providers.interface import Provider, Startup
+from minik8s.cluster.providers.interface import Diagnosis, Provider, Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -47,14 +49,15 @@ def up(options: UpOptions, progress: Progress) -> Result:
 
 def _run(startup: Startup, provider: Provider | None = None) -> Result:
     journal = journal_of_up(startup.home)
-    start = _extras.start_of(provider or registry.provider_for(startup.home, startup.spec), startup)
+    provider = provider or registry.provider_for(startup.home, startup.spec)
+    start = _extras.start_of(provider, startup)
     settings = _extras.settings(start, journal)
     sharing = _extras.sharing(start, journal)
     checks = [start.preflight, *sharing.checks, *settings.checks]
     phases = [
         *settings.before_launch,
         *_extras.repairs(start),
-        start.launch,
+        *_guarded_launch(provider, start),
         *sharing.after_launch,
         *settings.after_launch,
         start.wait,
@@ -63,7 +66,22 @@ def _run(startup: Startup, provider: Provider | None = None) -> Result:
     ]
     dry_run = startup.options.dry_run
     runner.run(phases, journal, startup.progress, dry_run=dry_run, checks=checks, explained=start.explained)
+    if not dry_run:
+        supersede(startup.home, UP_PART)
     return Result(startup.home, startup.spec, startup.changed or bool(settings.before_launch))
+
+
+def _guarded_launch(provider: Diagnosis, start: Start) -> list[Phase]:
+    """Return the phases of the launch. After a failure from there on, :mod:`._aftermath` sees to the cluster."""
+    first, *others = start.launch
+    assert first.recover is None, "a launch's first action holds nothing"
+
+    def recover(error: BaseException) -> str:
+        from minik8s.cluster.operations.lifecycle import _aftermath
+
+        return _aftermath.recover(provider, start, error)
+
+    return [replace(first, recover=recover), *others]
 
 
 def add_node(home: Home, progress: Progress) -> str:
@@ -91,7 +109,7 @@ def start(
     spec = desired_spec(home.name, options, stored, netns_error)
     startup = Startup(options, home, progress, spec, stored, netns_error)
     begun = _extras.start_of(registry.provider_for(home, spec), startup)
-    begun.preflight()
-    for phase in () if options.dry_run else (*_extras.repairs(begun), begun.launch):
-        phase.run()
+    phases = [*_extras.repairs(begun), *begun.launch]
+    listing = Progress(quiet=True) if options.dry_run else progress
+    runner.run_part(phases, journal_of_up_part(home), listing, dry_run=options.dry_run, checks=[begun.preflight])
     return spec, startup.plan, startup.running_components

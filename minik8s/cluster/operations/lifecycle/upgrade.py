@@ -16,7 +16,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import _layermigration
 from minik8s.cluster.operations._phases import reconfiguration, verify
 from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations._workflow.journal import UPGRADE, Journal
 from minik8s.cluster.operations._workflow.runner import Phase
 from minik8s.cluster.operations.lifecycle import _placement
 from minik8s.cluster.operations.lifecycle.up import UpOptions, start
@@ -39,7 +39,7 @@ def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = F
     """
     with failure.exclusively(home, progress.note):
         provider = provider_of(home)
-        journal = Journal(home, "upgrade", f"mk8s upgrade --name {home.name}")
+        journal = Journal(home, UPGRADE, f"mk8s upgrade --name {home.name}")
         replace_components = partial(provider.in_network, lambda: provider_of(home).upgrade(progress, timeout))
         phases = [
             _preparation(provider, journal, progress),

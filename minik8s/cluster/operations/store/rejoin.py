@@ -47,6 +47,13 @@ def prepare_worker(home: Home, spec: Spec, progress: Progress) -> None:
 @contextlib.contextmanager
 def returning(home: Home, spec: Spec, progress: Progress, prepare: Preparation | None = None) -> Iterator[None]:
     """Surround the start of this machine's processes. Changes ``spec``, or raises ClusterError if they must not run."""
+    learners = check_in(home, spec, progress, prepare)
+    yield
+    promote(home, learners, progress)
+
+
+def check_in(home: Home, spec: Spec, progress: Progress, prepare: Preparation | None = None) -> list[tuple[str, str]]:
+    """Do what precedes the start of this machine's processes. Return the learners that :func:`promote` takes."""
     datadirs.finish_rebuild(home)
     (prepare or preparation_of(spec))(home, spec, progress)
     learners = asyncio.run(_announce(home, spec, progress))
@@ -55,7 +62,11 @@ def returning(home: Home, spec: Spec, progress: Progress, prepare: Preparation |
             _replace_authorities(home, spec, address, progress)
         marker.unlink()
         statefile.sync(home.pki)
-    yield
+    return learners
+
+
+def promote(home: Home, learners: list[tuple[str, str]], progress: Progress) -> None:
+    """Make voters of this machine's learners, once they run."""
     for store_url, peer_url in learners:
         progress.done(f"the store has {asyncio.run(store.promote(home, store_url, peer_url))} members")
 

@@ -8,50 +8,54 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ipv6, network, overlaps, podsubnet, ports
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state import inventory
-from minik8s.cluster.state.home import Home, machine_lock
+from minik8s.cluster.state.home import Home, Reservations
 from minik8s.cluster.state.spec import LOAD_BALANCER, SLOTS, Spec, others
+from minik8s.cluster.state.variants import HostBridge, Rootless
 
 _PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15")
 _EXAMPLE = "172.30.0.0/16"
 _ALTERNATIVES = (_EXAMPLE, "172.29.0.0/16", "100.80.0.0/16", "198.19.0.0/16")
 
 
-def allocate_network(
-    spec: Spec, home: Home, supervisor_pid: int, running: set[str], options: UpOptions, progress: Progress
-) -> None:
-    """Allocate the subnet and ports under the host-wide lock, save the spec and create the network.
+def allocate(startup: Startup, reservations: Reservations, supervisor_pid: int) -> None:
+    """Allocate the subnet and ports, and save the spec. The components that run keep their ports."""
+    spec = startup.spec
+    home = startup.home
+    running = startup.running_components
+    neighbours = list(others(home))
+    if original := inventory.relocated_from(home):  # it may be in another MK8S_HOME
+        with contextlib.suppress(ClusterError, OSError):
+            neighbours.append(Spec.load(Home.at(original)))
+    stored_addresses = _addresses_in_store(spec)
+    match spec.network:
+        case HostBridge():
+            _allocate_subnet(spec, home, neighbours, running, startup.options, startup.progress)
+        case Rootless() if not home.exists():
+            _choose_private_subnet(spec, startup.progress)
+    if spec.config.pod_subnet and not running:
+        podsubnet.check_free(spec, str(home.path))
+    taken = reservations.ports(supervisor_pid) | {port for other in neighbours for port in other.ports.values()}
+    _allocate_ports(spec, taken, running, startup.options, startup.progress)
+    if home.exists() and _addresses_in_store(spec) != stored_addresses:
+        inventory.begin_relocation(home)
+    reservations.add(supervisor_pid, set(spec.ports.values()))
+    spec.save(home)  # so that `down` finds whatever is made from here on
 
-    The components in ``running`` keep their ports.
-    """
-    has_host_bridge = spec.bridged and not spec.rootless
-    with machine_lock() as reservations:
-        neighbours = list(others(home))
-        if original := inventory.relocated_from(home):  # it may be in another MK8S_HOME
-            with contextlib.suppress(ClusterError, OSError):
-                neighbours.append(Spec.load(Home.at(original)))
-        stored_addresses = _addresses_in_store(spec)
-        if has_host_bridge:
-            _allocate_subnet(spec, home, neighbours, running, options, progress)
-        elif spec.rootless and not home.exists():
-            _choose_private_subnet(spec, progress)
-        if spec.has_custom_pod_subnet and not running:
-            podsubnet.check_free(spec, str(home.path))
-        taken = reservations.ports(supervisor_pid) | {port for other in neighbours for port in other.ports.values()}
-        _allocate_ports(spec, taken, running, options, progress)
-        if home.exists() and _addresses_in_store(spec) != stored_addresses:
-            inventory.begin_relocation(home)
-        reservations.add(supervisor_pid, set(spec.ports.values()))
-        spec.save(home)  # first, so that `down` finds whatever is made from here on
-        if has_host_bridge:
+
+def create_network(spec: Spec, home: Home) -> None:
+    """Create the bridge and the nodes' namespaces. For a bridge in the machine's network, hold the machine's lock."""
+    match spec.network:
+        case HostBridge():
             network.ensure(spec, str(home.path))  # fails if another cluster has taken the saved subnet
             network.reserve(spec.slot, str(home.path))
-    if spec.rootless:  # its subnet is private, so this needs no lock
-        from minik8s.cluster.host.networking import rootless
+        case Rootless():
+            from minik8s.cluster.host.networking import rootless
 
-        rootless.enter_host()
-        rootless.share_loopback(spec)
-        network.ensure(spec, str(home.path))
+            rootless.enter_host()
+            rootless.share_loopback(spec)
+            network.ensure(spec, str(home.path))
 
 
 def _addresses_in_store(spec: Spec) -> tuple[int, str, list[int | None]]:

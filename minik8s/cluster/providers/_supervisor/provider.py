@@ -13,7 +13,17 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._supervisor import logfile
-from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
+from minik8s.cluster.providers.interface import (
+    DOWN,
+    PAUSED,
+    RUNNING,
+    Foreground,
+    Launch,
+    Member,
+    Provider,
+    Row,
+    Startup,
+)
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -52,15 +62,20 @@ class SupervisedProvider(Provider):
 
     # -- Lifecycle --
 
+    def complete_spec(self) -> None:
+        from minik8s.cluster.providers._supervisor import provision
+
+        provision.complete_spec(self.spec, self.home)
+
     def preflight(self, startup: Startup) -> None:
         from minik8s.cluster.providers._supervisor import provision
 
         provision.preflight(startup)
 
-    def starting(self, startup: Startup) -> contextlib.AbstractContextManager[None]:
+    def launch(self, startup: Startup, *, is_running: bool) -> Launch:
         from minik8s.cluster.providers._supervisor import provision
 
-        return provision.starting(startup, self.provision_nodes)
+        return provision.Actions(startup, self.provision_nodes).listed()
 
     def provision_nodes(self, startup: Startup) -> None:
         from minik8s.componentbase import clock

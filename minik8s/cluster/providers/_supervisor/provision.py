@@ -1,8 +1,10 @@
-"""Starts a supervised cluster on this host. :func:`preflight` and :func:`starting` list the steps."""
+"""Starts a supervised cluster on this host. :func:`preflight` and :meth:`Actions.listed` list the steps."""
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
@@ -13,24 +15,34 @@ from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.providers import switching
-from minik8s.cluster.providers._supervisor.allocation import allocate_network, check_subnet
-from minik8s.cluster.providers.interface import Startup
+from minik8s.cluster.providers._supervisor import allocation
+from minik8s.cluster.providers.interface import Action, Launch, Startup
 from minik8s.cluster.state import inventory, pidfile
-from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import API_BALANCER, Spec
+from minik8s.cluster.state.variants import HostBridge
 from minik8s.componentbase import optional
 from minik8s.componentbase.linux import xtables
+
+if TYPE_CHECKING:
+    import subprocess
 
 #: The longest link alias (IFALIASZ - 1). The bridge's alias is the cluster's directory.
 _MAX_PATH = 255
 _STATUS_TIMEOUT = 10.0
 
 
+def complete_spec(spec: Spec, home: Home) -> None:
+    if not _running_components(home):  # running nodes keep the rules that they have
+        is_needed = spec.has_own_cni or spec.config.upstream  # otherwise _check_host tries it later
+        spec.iptables = network.has_iptables() if is_needed else xtables.installed()
+
+
 def preflight(startup: Startup) -> None:
     spec = startup.spec
     options = startup.options
     if options.subnet is not None:
-        check_subnet(options.subnet, spec)
+        allocation.check_subnet(options.subnet, spec)
     length = len(os.fsencode(startup.home.path))
     if spec.bridged and length > _MAX_PATH:
         raise ClusterError(
@@ -40,9 +52,6 @@ def preflight(startup: Startup) -> None:
         raise ClusterError(error)
     if options.settings.get("publish-services"):
         _check_publishing(spec)
-    if not _running_components(startup.home):  # running nodes keep the rules that they have
-        is_needed = spec.has_own_cni or spec.has_upstream_binaries  # otherwise _check_host tries it later
-        spec.iptables = network.has_iptables() if is_needed else xtables.installed()
     if spec.has_own_cni:
         _check_own_cni(spec, startup.netns_error)
     if not options.adopt_running:
@@ -84,37 +93,97 @@ def _check_publishing(spec: Spec) -> None:
         raise ClusterError("--publish-services needs this machine's address: add --listen ADDRESS")
 
 
-@contextlib.contextmanager
-def starting(startup: Startup, provision_nodes: Callable[[Startup], None]) -> Iterator[None]:
-    """Implement ``Provider.starting``. ``provision_nodes`` runs once the credentials exist."""
-    home = startup.home
-    spec = startup.spec
-    stored = startup.stored
-    _create_directories(startup)
-    if stored and stored.settings.get("upstream") != spec.settings.get("upstream"):
-        switching.vacate_nodes(stored, spec, home, startup.progress)
-    supervisor = control.supervisor_alive(home)
-    startup.running_components = _running_components(home)
-    _announce(startup, is_running=bool(supervisor))
-    is_outdated = bool(supervisor) and _note_outdated_code(startup)
-    lacked_balancer = stored is not None and API_BALANCER not in stored.ports
-    with _supervisor_starting(startup, supervisor) as pid:  # its imports run in parallel with this block
+class Actions:
+    """The actions of one start. The supervisor comes early, so that it loads while the others run."""
+
+    def __init__(self, startup: Startup, provision_nodes: Callable[[Startup], None]) -> None:
+        self._startup = startup
+        self._home = startup.home
+        self._spec = startup.spec
+        self._provision_nodes = partial(provision_nodes, startup)
+        self._machine_lock = contextlib.ExitStack()
+        self._supervisor_pid = 0
+        #: The supervisor, unless it ran before.
+        self._child: subprocess.Popen[bytes] | None = None
+        self._is_outdated = False
+        self._lacked_balancer = False
+        self._has_new_credentials = False
+
+    def listed(self) -> Launch:
+        kill_supervisor = partial(control.kill_unused_supervisor, self._home)
+        prepare = [
+            Action("directory", f"keep the cluster's files in {self._home.path}", self._create_directory),
+            Action("supervisor", "start the supervisor, unless it runs", self._start_supervisor, kill_supervisor),
+            Action("addresses", "reserve a subnet and ports", self._allocate_addresses, self._machine_lock.close),
+            Action("network", "create what the nodes' network lacks", self._create_network),
+        ]
+        start = [
+            Action("certificates", "issue the missing certificates and kubeconfigs", self._issue_certificates),
+            Action("nodes", "give each node its files", self._provision_nodes),
+            Action("processes", "start the missing components", self._start_processes),
+        ]
+        return Launch(prepare, start)
+
+    def _create_directory(self) -> None:
+        home = self._home
+        if home.path.is_dir() and not inventory.is_cluster(home) and os.listdir(home.path):
+            self._startup.progress.note(f"{home.path} has files already: they stay yours, and down --purge keeps them")
+        inventory.record(home)
+        inventory.record_location(home)
+        for member in self._spec.members if self._startup.stored is None else ():
+            home.etcd(member).mkdir(mode=0o700, parents=True, exist_ok=True)  # from now on, a missing one was lost
+
+    def _start_supervisor(self) -> None:
+        """Do not wait for it. A node that changes its kubelet is vacated first, by the one that it has."""
+        startup = self._startup
+        stored = startup.stored
+        if stored and stored.config.upstream != self._spec.config.upstream:
+            switching.vacate_nodes(stored, self._spec, self._home, startup.progress)
+        running = control.supervisor_alive(self._home)
+        startup.running_components = _running_components(self._home)
+        _announce(startup, is_running=bool(running))
+        self._is_outdated = bool(running) and _note_outdated_code(startup)
+        if running:
+            self._child = None
+            self._supervisor_pid = running.pid
+        else:
+            self._child = control.start_supervisor(self._home)
+            self._supervisor_pid = self._child.pid
+
+    def _allocate_addresses(self) -> None:
+        startup = self._startup
+        spec = self._spec
+        self._lacked_balancer = startup.stored is not None and API_BALANCER not in startup.stored.ports
         _check_host(startup)
-        allocate_network(spec, home, pid, startup.running_components, startup.options, startup.progress)
-        if lacked_balancer and is_outdated and spec.ports.pop(API_BALANCER, 0):  # it could not start one
-            spec.save(home)
-        yield
-        startup.plan = full_plan(spec, home)
-        new_credentials = credentials.write(spec, home, startup.plan, durable=False)
-        provision_nodes(startup)
-    if lacked_balancer and API_BALANCER in spec.ports and not startup.options.adopt_running:
-        _stop_api_clients(startup)
-    control.ask_once(home, {"do": "reload", "as_it_is": startup.options.adopt_running})
-    startup.launched = True
-    if new_credentials:
-        credentials.sync(home)  # while the processes load
-    started_any = not supervisor or len(startup.running_components) < len(startup.plan.processes)
-    startup.changed = started_any or stored != spec
+        reservations = self._machine_lock.enter_context(machine_lock())
+        allocation.allocate(startup, reservations, self._supervisor_pid)
+        if not isinstance(spec.network, HostBridge):  # other clusters see a subnet only once it has its bridge
+            self._machine_lock.close()
+        if self._lacked_balancer and self._is_outdated and spec.ports.pop(API_BALANCER, 0):  # it could not start one
+            spec.save(self._home)
+
+    def _create_network(self) -> None:
+        with self._machine_lock:
+            allocation.create_network(self._spec, self._home)
+
+    def _issue_certificates(self) -> None:
+        plan = full_plan(self._spec, self._home)
+        self._startup.plan = plan
+        self._has_new_credentials = bool(credentials.write(self._spec, self._home, plan, durable=False))
+
+    def _start_processes(self) -> None:
+        startup = self._startup
+        note = control.await_supervisor(self._home, self._child)
+        if note and hostchecks.LINGERING not in startup.findings:  # that finding has its cause
+            startup.progress.note(note)
+        if self._lacked_balancer and API_BALANCER in self._spec.ports and not startup.options.adopt_running:
+            _stop_api_clients(startup)
+        control.ask_once(self._home, {"do": "reload", "as_it_is": startup.options.adopt_running})
+        startup.launched = True
+        if self._has_new_credentials:
+            credentials.sync(self._home)  # while the processes load
+        started_any = self._child is not None or len(startup.running_components) < len(startup.plan.processes)
+        startup.changed = started_any or startup.stored != self._spec
 
 
 def _stop_api_clients(startup: Startup) -> None:
@@ -126,32 +195,6 @@ def _stop_api_clients(startup: Startup) -> None:
 
 def _running_components(home: Home) -> set[str]:
     return {name for name in home.processes_recorded() if pidfile.running(home, name)} - {"supervisor", "guard"}
-
-
-def _create_directories(startup: Startup) -> None:
-    home = startup.home
-    if home.path.is_dir() and not inventory.is_cluster(home) and os.listdir(home.path):
-        startup.progress.note(f"{home.path} has files already: they stay yours, and down --purge keeps them")
-    inventory.record(home)
-    inventory.record_location(home)
-    for member in startup.spec.members if startup.stored is None else ():
-        home.etcd(member).mkdir(mode=0o700, parents=True, exist_ok=True)  # from now on, a missing one was lost
-
-
-@contextlib.contextmanager
-def _supervisor_starting(startup: Startup, running: pidfile.Record | None) -> Iterator[int]:
-    """Start a supervisor unless one runs, and yield its pid. After the block, wait until it takes requests."""
-    home = startup.home
-    try:
-        child = None if running else control.start_supervisor(home)
-        supervisor = running or child
-        yield supervisor.pid if supervisor else 0
-        note = control.await_supervisor(home, child)
-        if note and hostchecks.LINGERING not in startup.findings:  # that finding has its cause
-            startup.progress.note(note)
-    except BaseException:
-        control.kill_unused_supervisor(home)
-        raise
 
 
 def _announce(startup: Startup, *, is_running: bool) -> None:

@@ -38,7 +38,18 @@ from minik8s.cluster.providers.compose._project import (
     mount_at,
     variables_of,
 )
-from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING, Foreground, Member, Provider, Row, Startup
+from minik8s.cluster.providers.interface import (
+    DOWN,
+    PAUSED,
+    RUNNING,
+    Action,
+    Foreground,
+    Launch,
+    Member,
+    Provider,
+    Row,
+    Startup,
+)
 from minik8s.cluster.providers.orchestration import Edits
 from minik8s.cluster.state import inventory, origin, selection, target
 from minik8s.cluster.state.config import ClusterConfig
@@ -143,20 +154,34 @@ class ComposeProvider(Provider):
         if not self.is_clone:  # whose admin container can still write a new node into the files
             self.project.require_compose()
 
-    @contextlib.contextmanager
-    def starting(self, startup: Startup) -> Iterator[None]:
+    def launch(self, startup: Startup, *, is_running: bool) -> Launch:
+        """One command of Compose makes the network, and starts the service ``pki`` before the others."""
         progress = startup.progress
-        states = self.states()
-        was_running = self.is_running()
-        if was_running:
-            extent = "partly" if DOWN in states.values() else "already"
-            progress.done(f"cluster {self.home.name} is {extent} running")
-        else:
+        states: dict[str, str] = {}
+
+        def open_project() -> None:
+            states.update(self.states())
+            if is_running:
+                extent = "partly" if DOWN in states.values() else "already"
+                progress.done(f"cluster {self.home.name} is {extent} running")
+                return
             verb = "resuming" if startup.stored else "creating"
             progress.done(f"{verb} cluster {self.home.name} with Docker Compose, in {self.project.directory}")
             self._reconnect_nodes()
-            self.provision(startup.options, progress)
-        yield
+            inventory.record(self.home)
+            inventory.record_location(self.home)
+
+        prepare = [Action("directory", f"keep the project in {self.project.directory}", open_project)]
+        if not is_running:
+            choose_ports = partial(provision.choose_ports, startup.options, self.home, self.spec)
+            prepare.append(Action("addresses", "choose the published ports", choose_ports))
+            prepare.append(Action("image", "build the image, unless it exists", partial(self.install, progress)))
+        description = "have Compose create the network, issue the certificates and start the missing containers"
+        start = partial(self._start_services, startup, states, was_running=is_running)
+        return Launch(prepare, [Action("processes", description, start)])
+
+    def _start_services(self, startup: Startup, states: dict[str, str], *, was_running: bool) -> None:
+        progress = startup.progress
         while len(self.spec.node_names) < (startup.options.nodes or 0):
             self._add_node(progress)
         if self.is_clone:  # the user starts its other services

@@ -1,6 +1,7 @@
 """The options that ``up`` rejects before starting anything."""
 
 import os
+import re
 import signal
 from pathlib import Path
 
@@ -8,14 +9,16 @@ import pytest
 
 from minik8s.cli.local import lifecycle
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import ipv6, network, ports, rootless
+from minik8s.cluster.host.networking import ipv6, ports
 from minik8s.cluster.machines import tokens
 from minik8s.cluster.operations.lifecycle import launcher
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._supervisor.allocation import allocate_network
-from minik8s.cluster.state.home import Home
+from minik8s.cluster.providers._supervisor import allocation
+from minik8s.cluster.providers.interface import Startup
+from minik8s.cluster.state import inventory, origin
+from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import Spec
 from tests.ports import free_port
 
@@ -60,8 +63,6 @@ def test_dual_stack_is_rejected_if_the_kernel_has_no_ipv6(monkeypatch: pytest.Mo
 
 
 def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module, name in ((rootless, "enter_host"), (rootless, "share_loopback"), (network, "ensure")):
-        monkeypatch.setattr(module, name, lambda *_, **__: None)
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
     home = Home("demo")
     spec = Spec("demo", rootless=True)
@@ -69,7 +70,10 @@ def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeyp
     spec.ports = {endpoint: free_port() for endpoint in spec.preferred_ports()}
     before = dict(spec.ports)
     try:
-        allocate_network(spec, home, os.getpid(), set(), UpOptions(), Progress(quiet=True))
+        with machine_lock() as reservations:
+            allocation.allocate(
+                Startup(UpOptions(), home, Progress(quiet=True), spec, spec, ""), reservations, os.getpid()
+            )
     finally:
         ports.release()
     assert spec.ports == before
@@ -106,6 +110,8 @@ def test_the_dry_run_of_a_new_cluster_creates_nothing(tmp_path, monkeypatch, cap
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
     assert lifecycle.up(["--dry-run", "--nodes=0"]) == 0
+    phases = " ".join(re.findall(r"(\S+): would ", capsys.readouterr().out))
+    assert phases.endswith("directory supervisor addresses network certificates nodes processes wait")
     assert lifecycle.up(["--dry-run", "--nodes=0", "--api-port=70000"]) == 1
     assert "use 1 to 65535" in capsys.readouterr().err
     assert not list(tmp_path.iterdir())
@@ -119,3 +125,19 @@ def test_a_new_cluster_may_not_hide_the_clones(tmp_path: Path, monkeypatch: pyte
     with pytest.raises(ClusterError, match="docker compose up -d, or choose another --name"):
         up(UpOptions("compose"), Progress(quiet=True))
     assert not Home("compose").exists()
+
+
+@pytest.mark.parametrize(("flag", "code"), [("--dry-run", 0), ("--etcd=3", 1)])
+def test_a_moved_cluster_is_not_claimed_by_a_dry_run_or_before_a_refusal(flag, code, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    former = Home("former")
+    inventory.record(former)
+    inventory.record_location(former)
+    Spec("former", nodes=0, bridged=False).save(former)
+    moved = former.path.rename(tmp_path / "default")
+
+    assert lifecycle.up([flag]) == code
+
+    assert ("claim: would" in capsys.readouterr().out) == (flag == "--dry-run")
+    assert origin.former(moved) == str(former.path)

@@ -1,0 +1,60 @@
+"""An operation in which the previous release was killed is reported, and then finished by today's code."""
+
+import json
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from tests.e2e.clone import PREVIOUS_RELEASE, require_previous_release
+from tests.e2e.running import ROOT, Running, deployment, eventually
+
+pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long, pytest.mark.timeout(900)]
+
+
+@pytest.fixture
+def previous_release(tmp_path):
+    require_previous_release()
+    folder = tmp_path / "previous"
+    folder.mkdir()
+    archive = subprocess.check_output(["git", "archive", PREVIOUS_RELEASE], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    return folder
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    cluster = Running(tmp_path / "home", "halfway")
+    yield cluster
+    cluster.down("--purge")
+
+
+def test_each_journal_of_the_previous_release_is_finished(previous_release, cluster, tmp_path):
+    def unfinished():
+        return [problem for problem in cluster.status()["problems"] if "repeat it" in problem]
+
+    def kill_and_finish(phase, *arguments):
+        arguments += ("--name", cluster.name)
+        faulty = [sys.executable, "-m", "tests.e2e.faultyphase", "kill", phase, "", *arguments]
+        killed = subprocess.run(faulty, cwd=previous_release, env=cluster.environment, capture_output=True, text=True)
+        assert killed.returncode == -signal.SIGKILL, killed.stdout + killed.stderr
+        [problem] = unfinished()
+        assert f"phase {phase}; unless it still runs, repeat it: mk8s {arguments[0]}" in problem
+        cluster.mk8s(*arguments, timeout=600)
+        assert not unfinished()
+
+    kill_and_finish("wait", "up")
+    cluster.apply(deployment("web", replicas=1))
+    cluster.kubectl("rollout", "status", "deployment/web", timeout=300)
+
+    config = tmp_path / "cluster.yaml"
+    config.write_text(json.dumps({"flags": {"scheduler": {"v": 2}}}))
+    kill_and_finish("wait", "up", "--config", str(config))
+    assert cluster.spec.config.flags == {"scheduler": ["--v=2"]}
+
+    kill_and_finish("supervisor", "upgrade")
+    kill_and_finish("keys", "rotate-ca")
+
+    assert eventually(lambda: cluster.kubectl("exec", "deployment/web", "--", "echo", "up"), "web runs") == "up\n"
+    eventually(cluster.healthy, "the cluster is healthy", 120)
