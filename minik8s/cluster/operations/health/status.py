@@ -114,9 +114,12 @@ async def collect(home: Home) -> Status:
     report = Status(home.name, str(kubeconfig.parent), str(kubeconfig), without=provider.limitations)
     if full_disk := provider.disk_problem():
         report.problems.append(full_disk)
-    report.problems += journal.unfinished(home)
+    unfinished = journal.unfinished(home)
+    report.problems += unfinished
     if not provider.is_running():
         report.problems.append(f"not running; start it with: {provider.start_command}")
+        return report
+    if unfinished and not provider.kubeconfig.exists():  # a first start has not got to the certificates
         return report
 
     report.processes = await provider.health(_faults(home, report), report.problems)
