@@ -41,7 +41,7 @@ class Fate(enum.Enum):
 
 @dataclass(frozen=True)
 class Outcome:
-    """A failed start. ``launched`` says that components were started, and ``is_repairable`` that their store answers."""
+    """A failed start. ``launched`` says that components were started, and ``is_repairable`` that they must run on."""
 
     before: Before
     cause: Cause
