@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import restored, snapshotrestore
+from minik8s.cluster.operations.lifecycle import restored
+from minik8s.cluster.operations.recovery import snapshotrestore
 from minik8s.cluster.operations.store import repair, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of

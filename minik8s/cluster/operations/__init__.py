@@ -1,5 +1,10 @@
-"""The operations behind the commands that manage a cluster.
+"""The operations behind the commands that manage a cluster. Start at :mod:`.lifecycle.up`.
 
-They are grouped by subject: :mod:`.lifecycle`, :mod:`.nodes`, :mod:`.recovery` and :mod:`.store`. One that changes the
-cluster chooses a list of phases from the spec, and hands it to :mod:`._workflow.runner`. Start at :mod:`.lifecycle.up`.
+One that changes the cluster chooses a list of phases from the spec, and hands it to the runner. Each layer imports
+only those that follow it here:
+
+- :mod:`.recovery`, :mod:`.lifecycle` and :mod:`.nodes` are the operations.
+- :mod:`._phases` has the phases that they share, and :mod:`.health` and :mod:`.probe` say whether a cluster works.
+- :mod:`.store` reads and mends its data.
+- :mod:`._workflow` has the runner and the journal.
 """

@@ -159,6 +159,11 @@ class Handle(ABC):
     def stop_command(self) -> str:
         return f"mk8s down --name {self.home.name}"
 
+    @property
+    def shares_host_network(self) -> bool:
+        """Whether the nodes and their pods lack networks of their own."""
+        return False
+
     @abstractmethod
     def is_running(self) -> bool:
         """Return whether any process of the cluster is alive."""
@@ -277,11 +282,6 @@ class Components(Handle):
 
 class Nodes(Handle):
     """Enters and removes nodes. :meth:`Lifecycle.launch` adds them."""
-
-    @property
-    def shares_host_network(self) -> bool:
-        """Whether the nodes and their pods lack networks of their own."""
-        return False
 
     @abstractmethod
     def require_resizable(self) -> None:

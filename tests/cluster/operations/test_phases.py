@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._workflow import journal, runner
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import _extras, restarting
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _podshutdown
@@ -40,14 +40,14 @@ def run(home, failing="", *, error=ClusterError, irreversible="", dry_run=False)
 
         return perform
 
+    reasons = {"c": Undo.NO_CHANGE, irreversible: Undo.IMPOSSIBLE}
     phases = [
         Phase(
             name,
             "",
             step(name),
             check=step(f"check-{name}"),
-            undo=None if name in irreversible + "c" else step(f"undo-{name}"),
-            changes_cluster=name != "c",
+            undo=reasons.get(name) or step(f"undo-{name}"),
         )
         for name in "abc"
     ]
@@ -77,6 +77,19 @@ def test_a_failure_is_undone_or_must_be_repeated(home, failing, irreversible, st
     assert ("mk8s again" in message, bool(journal.unfinished(home))) == (must_repeat, must_repeat)
 
 
+def test_scratch_files_are_removed_even_if_nothing_can_be_undone(home):
+    steps = []
+
+    def fail():
+        raise ClusterError("it failed")
+
+    scratch = Phase("scratch", "", lambda: None, undo=Undo.NO_CHANGE, clean_up=lambda: steps.append("clean-up"))
+    stop = Phase("stop", "", lambda: None, undo=lambda: steps.append("undo"))
+    with pytest.raises(ClusterError, match="to finish, repeat"):
+        runner.run([scratch, stop, Phase("replace", "", fail)], journal.Journal(home, "test", "mk8s again"), QUIET)
+    assert steps == ["clean-up"]
+
+
 def test_ctrl_c_is_undone(home):
     assert run(home, "b", error=KeyboardInterrupt)[0] == "a b undo-b undo-a"
 
@@ -98,7 +111,7 @@ def test_up_abandons_a_killed_restore_that_has_replaced_nothing(home):
     journal.Journal(home, journal.RESTORE_BACKUP, "mk8s again").begin("stop")
     [problem] = journal.unfinished(home)
     assert "keep the cluster as it is with mk8s up --name demo" in problem
-    _extras.finish_restore(home, QUIET)
+    runner.run(_extras.after_restore(home, QUIET), journal.journal_of_up(home), QUIET)
     assert not journal.unfinished(home)
     assert not home.restoring.exists()
 
@@ -172,9 +185,16 @@ def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(h
 
 
 def test_neither_up_nor_a_shared_phase_asks_which_kind_of_cluster_it_has():
-    folder = Path(runner.__file__).parent
+    folder = Path(runner.__file__).parents[1] / "_phases"
     predicates = "|".join(name for name, member in vars(Modes).items() if isinstance(member, property))
-    mode_check = re.compile(rf"\.({predicates})\b|is_control_plane\(|state\.variants")
+    mode_check = re.compile(rf"\.({predicates})\b|is_control_plane\(|state\.variants import (?!Bridged\n)")
     source = "".join(file.read_text() for file in (*folder.glob("*.py"), folder.parent / "lifecycle/up.py"))
     optional_settings = {".has_custom_pod_subnet", ".sets_flags"}
     assert {match[0] for match in mode_check.finditer(source)} <= optional_settings
+
+
+def test_only_what_chooses_the_phases_of_up_takes_a_whole_provider():
+    """mypy then holds each phase to the small interface that it names."""
+    operations = Path(runner.__file__).parents[1]
+    takers = {file.name for file in operations.rglob("*.py") if re.search(r": \W?Provider\b", file.read_text())}
+    assert takers == {"up.py", "_extras.py"}

@@ -61,7 +61,7 @@ def test_settings_that_fail_go_back_where_that_is_safe(tmp_path, settings, goes_
     def plan():
         journal = journal_of_up(home)
         change = reconfiguration.Change(spec, Spec.load(home), journal, QUIET, is_requested=True)
-        return change.phases(runner.nothing), journal
+        return change.phases(lambda: None), journal
 
     def launch():
         spec.save(home)
@@ -72,7 +72,7 @@ def test_settings_that_fail_go_back_where_that_is_safe(tmp_path, settings, goes_
         spec.save(home)
     phases, journal = plan()
     with pytest.raises(ClusterError, match="it crashes"):
-        runner.run([*phases, runner.Phase("launch", "", launch, undo=runner.nothing)], journal, QUIET)
+        runner.run([*phases, runner.Phase("launch", "", launch, undo=runner.Undo.KEEP)], journal, QUIET)
     assert Spec.load(home).settings == (before if goes_back else before | settings)
     assert bool(unfinished(home)) == (was_killed or not goes_back)
 
@@ -93,7 +93,7 @@ def test_a_journal_under_its_former_name_is_undone_and_then_finished(tmp_path):
     def repeat(launch):
         journal = journal_of_up(home)
         change = reconfiguration.Change(Spec.load(home), Spec.load(home), journal, QUIET, is_requested=True)
-        phases = [*change.phases(runner.nothing), runner.Phase("launch", "", launch, undo=runner.nothing)]
+        phases = [*change.phases(lambda: None), runner.Phase("launch", "", launch, undo=runner.Undo.KEEP)]
         runner.run(phases, journal, QUIET)
 
     def crash():
@@ -103,7 +103,7 @@ def test_a_journal_under_its_former_name_is_undone_and_then_finished(tmp_path):
         repeat(crash)
     assert not Spec.load(home).config.flags
     assert len(unfinished(home)) == 1
-    repeat(runner.nothing)
+    repeat(lambda: None)
     assert not unfinished(home)
 
 

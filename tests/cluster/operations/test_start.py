@@ -31,5 +31,6 @@ def test_it_keeps_what_was_there_and_logs_that_explain_the_failure(monkeypatch, 
     monkeypatch.setattr(down, "abort_start", Mock())
     monkeypatch.setattr(failure, "disk_hint", lambda home: "full" if before == "full disk" else "")
     monkeypatch.setattr(startwatch, "is_repairable", lambda provider: before == "stopped")
-    _aftermath.recover(Mock(repair_advice=str), start, error("failed"))
+    start.diagnosis = Mock(repair_advice=str)
+    _aftermath.recover(start, error("failed"))
     assert [call.kwargs for call in down.abort_start.mock_calls] == stops

@@ -6,7 +6,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import rollout, verify
 from minik8s.cluster.operations._phases.start import Extras, Start
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Lifecycle
 from minik8s.cluster.providers.orchestration import Edits
@@ -14,11 +14,10 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
 
-def for_up(start: Start, edits: Edits, journal: Journal) -> Extras:
+def for_up(provider: Lifecycle, start: Start, edits: Edits, journal: Journal) -> Extras:
     """Return what restarts the edited components of a running cluster. A stopped one starts with its edits."""
     if not (start.was_running and edits.are_applied_by_up):
         return Extras()
-    provider = start.provider
     stored = start.startup.stored
     assert stored, "the cluster runs"
     written = ExitStack()
@@ -38,13 +37,13 @@ def for_up(start: Start, edits: Edits, journal: Journal) -> Extras:
         if not edits.find():
             return Extras(before_launch=save if provider.spec != stored else [])
 
-    waits = [rollout.containers(start, edits.components)]
+    waits = [rollout.containers(start.diagnosis, start.startup, edits.components)]
 
     def undo() -> None:
         edits.go_back()
         start.repeat(waits)
 
-    go_back = undo if edits.can_go_back else None
+    go_back = undo if edits.can_go_back else Undo.IMPOSSIBLE
     change = Phase("settings", edits.description, edits.apply, check=check, undo=go_back)
     workloads = verify.workloads(journal, start.startup.progress, restarts_pods=False)
     return Extras(before_launch=[*save, change], after_launch=waits, once_usable=[workloads])
@@ -72,4 +71,4 @@ def for_upgrade(provider: Lifecycle, edits: Edits, progress: Progress) -> Phase:
         return ""
 
     description = "build the image, and validate the changed flags with it"
-    return Phase("image", description, run, check=edits.require_tools, recover=recover, changes_cluster=False)
+    return Phase("image", description, run, check=edits.require_tools, recover=recover, undo=Undo.NO_CHANGE)

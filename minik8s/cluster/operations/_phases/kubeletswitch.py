@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cluster.operations._phases import replicas, verify
 from minik8s.cluster.operations._phases.firstsync import Restarts
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 
@@ -48,7 +48,7 @@ def verification(nodes: Collection[str], journal: Journal, progress: Progress) -
             progress.done("the workloads that were ready are ready again")
 
     description = "wait until the workloads that are ready now are ready again, or lack an image"
-    return Phase("verify-workloads", description, wait, check=check, changes_cluster=False)
+    return Phase("verify-workloads", description, wait, check=check, undo=Undo.NO_CHANGE)
 
 
 def _lacks_image(pod: Object) -> bool:

@@ -9,7 +9,7 @@ from typing import Any, cast
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._rewrites import userfiles
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase, Step
+from minik8s.cluster.operations._workflow.runner import Phase, Step, Undo
 from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning.fullplan import components, full_plan
 from minik8s.cluster.planning.overrides import MODULES
@@ -83,7 +83,7 @@ class Change:
         names = sorted([*self._previous.keys() - set(_RECORDS), *(self.edited if self._is_running else ())])
         if not names:
             return []
-        undo = None
+        undo: Step | Undo = Undo.IMPOSSIBLE
         if self._can_go_back():
             previous = {name: self._stored.settings.get(name) for name in _RECORDS} | self._previous
             self._journal.facts[_PREVIOUS] = previous

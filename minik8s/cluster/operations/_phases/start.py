@@ -13,8 +13,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import serviceranges
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import journal_of_up_part
-from minik8s.cluster.operations._workflow.runner import Phase, Step, nothing
-from minik8s.cluster.providers.interface import Action, Provider, Startup
+from minik8s.cluster.operations._workflow.runner import Phase, Step, Undo
+from minik8s.cluster.providers.interface import Action, Diagnosis, Lifecycle, Startup
 from minik8s.cluster.state import failure
 
 if TYPE_CHECKING:
@@ -33,47 +33,50 @@ class Extras:
 
 def phase_of(action: Action) -> Phase:
     """Return the phase that runs a provider's action. What a start has made may stay."""
+    return Phase(action.name, action.description, action.run, undo=Undo.KEEP, clean_up=action.abort)
 
-    def abort(error: BaseException) -> str:
-        if action.abort:
-            action.abort()
-        return ""
 
-    return Phase(action.name, action.description, action.run, undo=nothing, recover=abort if action.abort else None)
+def complete_spec(provider: Lifecycle, startup: Startup) -> None:
+    """Give the desired spec what depends on this machine, so that the checks see all of it."""
+    if not startup.stored:
+        serviceranges.choose(startup.spec, startup.home, startup.options, startup.progress)
+    provider.complete_spec()
+
+
+def preflight(provider: Lifecycle, startup: Startup) -> None:
+    port = startup.options.api_port
+    if port is not None and not 0 <= port < 1 << 16:
+        raise ClusterError(f"--api-port {port}: use 1 to 65535, or 0 to have one chosen")
+    if startup.stored:
+        serviceranges.require_unchanged(startup.spec, startup.options)
+    provider.preflight(startup)
 
 
 class Start:
     """One start of a cluster, whether that is new, stopped or running. ``launch`` starts the missing components."""
 
-    def __init__(self, provider: Provider, startup: Startup, launch: Sequence[Phase], *, was_running: bool) -> None:
-        self.provider = provider
+    def __init__(
+        self,
+        diagnosis: Diagnosis,
+        startup: Startup,
+        launch: Sequence[Phase],
+        checks: Sequence[Step] = (),
+        *,
+        was_running: bool,
+    ) -> None:
+        self.diagnosis = diagnosis
+        self.checks = checks
         self.startup = startup
         self.was_running = was_running
         self.had_directory = startup.home.path.exists()
         self.is_usable = False
         first, *others = launch
         self.launch = [replace(first, run=partial(self._begin, first.run)), *others]
-        self.wait = Phase("wait", "wait until the cluster is usable", self._wait, undo=nothing)
+        self.wait = Phase("wait", "wait until the cluster is usable", self._wait, undo=Undo.KEEP)
         self._began = 0.0
         self._starts_before: dict[str, int] = {}
         self._started_watch: StartWatch | None = None
         startup.check_progress = lambda: self._watch().poll()
-
-    def complete_spec(self) -> None:
-        """Give the desired spec what depends on this machine, so that the checks see all of it."""
-        startup = self.startup
-        if not startup.stored:
-            serviceranges.choose(startup.spec, startup.home, startup.options, startup.progress)
-        self.provider.complete_spec()
-
-    def preflight(self) -> None:
-        startup = self.startup
-        port = startup.options.api_port
-        if port is not None and not 0 <= port < 1 << 16:
-            raise ClusterError(f"--api-port {port}: use 1 to 65535, or 0 to have one chosen")
-        if startup.stored:
-            serviceranges.require_unchanged(startup.spec, startup.options)
-        self.provider.preflight(startup)
 
     def repeat(self, after_launch: Sequence[Phase] = ()) -> None:
         """Launch and wait again, for an undo. The options that may have made the first attempt fail do not apply."""
@@ -90,7 +93,7 @@ class Start:
 
     def _begin(self, first_step: Step) -> None:
         """Note what the wait will compare with, and run the first step."""
-        self._starts_before = self.provider.start_counts() if self.startup.stored else {}
+        self._starts_before = self.diagnosis.start_counts() if self.startup.stored else {}
         self._started_watch = None
         self._began = time.time()
         first_step()
@@ -112,5 +115,5 @@ class Start:
         from minik8s.cluster.operations.health.startwatch import StartWatch
 
         if self._started_watch is None:
-            self._started_watch = StartWatch(self.provider, self.startup.progress, self._starts_before)
+            self._started_watch = StartWatch(self.diagnosis, self.startup.progress, self._starts_before)
         return self._started_watch

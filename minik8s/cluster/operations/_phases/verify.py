@@ -18,12 +18,11 @@ from minik8s.cluster.operations._phases import firstsync, replicas
 from minik8s.cluster.operations._phases.firstsync import Restarts
 from minik8s.cluster.operations._phases.replicas import Baseline, Replicas
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Components, Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.variants import Worker
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
@@ -69,7 +68,7 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
             progress.done("the workloads that were ready are ready again")
 
     description = "wait until the workloads that are ready now are ready again"
-    return Phase("verify-workloads", description, verify, check=check, changes_cluster=False)
+    return Phase("verify-workloads", description, verify, check=check, undo=Undo.NO_CHANGE)
 
 
 def traffic(journal: Journal, progress: Progress) -> Phase:
@@ -79,7 +78,7 @@ def traffic(journal: Journal, progress: Progress) -> Phase:
         if journal.facts.get(_FACT, {}).get("ready"):
             probe_nodes(journal.home, progress)
 
-    return Phase("verify-traffic", "send requests between test pods", verify, changes_cluster=False)
+    return Phase("verify-traffic", "send requests between test pods", verify, undo=Undo.NO_CHANGE)
 
 
 def probe_nodes(home: Home, progress: Progress) -> None:
@@ -163,7 +162,7 @@ def await_return(
                 )
         return pods
 
-    is_worker = isinstance(cluster.spec.role, Worker)
+    is_worker = not cluster.spec.role.runs_control_plane
     if restarts is not None:
         cluster.in_network(lambda: asyncio.run(await_components(restarts)))
     pods = asyncio.run(await_workloads())
@@ -215,7 +214,7 @@ async def _nodes(client: Client, names: Iterable[str]) -> list[Object]:
 async def _pods(cluster: Handle, client: Client) -> list[Object]:
     """A worker may list only its own."""
     spec = cluster.spec
-    selector = f"spec.nodeName={spec.node_names[0]}" if isinstance(spec.role, Worker) else ""
+    selector = "" if spec.role.runs_control_plane else f"spec.nodeName={spec.node_names[0]}"
     return list((await client.resource("v1", "pods").list(field_selector=selector))["items"])
 
 

@@ -6,6 +6,7 @@ starts at the first phase, so each phase must cope with whatever any attempt has
 """
 
 import contextlib
+import enum
 import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -21,8 +22,15 @@ from minik8s.cluster.state.home import Home
 Step = Callable[[], object]
 
 
-def nothing() -> None:
-    """The ``undo`` of a phase whose changes may stay, or go with those of an earlier phase."""
+class Undo(enum.Enum):
+    """Why a phase has no function that takes it back."""
+
+    #: It leaves nothing to finish: it only reads, mends what is broken, or works on scratch files.
+    NO_CHANGE = enum.auto()
+    #: Its changes may stay, or go with those of an earlier phase.
+    KEEP = enum.auto()
+    #: Going back is impossible or unsafe. Once it has begun, no phase is undone.
+    IMPOSSIBLE = enum.auto()
 
 
 @dataclass(frozen=True)
@@ -31,10 +39,9 @@ class Phase:
 
     - ``description`` follows the word "would" in a dry run.
     - ``check`` runs before any phase of the operation does, and changes nothing.
-    - ``undo`` also runs if ``run`` failed halfway. Leave it out where going back is impossible or unsafe.
-    - ``recover`` gets the error of this or a later phase, even if nothing can be undone. It returns advice, or "".
-    - ``changes_cluster`` is false for a phase that leaves nothing to finish: it only reads, mends what is broken, or
-      works on scratch files that its ``undo`` removes.
+    - ``undo`` also runs if ``run`` failed halfway.
+    - ``clean_up`` frees its scratch files or locks if this or a later phase fails, even if nothing can be undone.
+    - ``recover`` gets the error in the same cases. It returns advice, or "".
     """
 
     name: str
@@ -42,9 +49,13 @@ class Phase:
     run: Step
     _: KW_ONLY
     check: Step | None = None
-    undo: Step | None = None
+    undo: Step | Undo = Undo.IMPOSSIBLE
+    clean_up: Step | None = None
     recover: Callable[[BaseException], str] | None = None
-    changes_cluster: bool = True
+
+    @property
+    def changes_cluster(self) -> bool:
+        return self.undo is not Undo.NO_CHANGE
 
 
 def run(
@@ -128,25 +139,29 @@ def _recover(
 ) -> list[str]:
     """Undo what can be undone after the last phase of ``begun`` has failed. Return what the user must know."""
     changes = [phase for phase in begun if phase.changes_cluster]
-    is_reversible = all(phase.undo for phase in changes)
+    has_no_way_back = any(phase.undo is Undo.IMPOSSIBLE for phase in changes)
+    is_going_back = not has_no_way_back
     advice = []
     for phase in reversed(begun):
         try:
             with failure.explained(journal.home):
+                if phase.clean_up:
+                    phase.clean_up()
                 if phase.recover:
                     advice.append(phase.recover(error))
-                if phase.undo and (is_reversible or not phase.changes_cluster):
+                if is_going_back and not isinstance(phase.undo, Undo):
                     phase.undo()
         except ClusterError as second_error:
             progress.note(f"undoing the phase {phase.name} failed too: {second_error}")
-            is_reversible = is_reversible and not phase.changes_cluster
+            is_going_back = is_going_back and not phase.changes_cluster
     if not changes:
         return advice
-    if is_reversible:
+    if is_going_back:
         journal.revert()
-        return advice if all(phase.undo is nothing for phase in changes) else ["the changes were undone"]
+        is_all_kept = all(phase.undo is Undo.KEEP for phase in changes)
+        return advice if is_all_kept else ["the changes were undone"]  # the advice was for the state before that
     only_verification_failed = not any(phase.changes_cluster for phase in (begun[-1], *remaining))
-    if only_verification_failed and not all(phase.undo for phase in changes):
+    if only_verification_failed and has_no_way_back:
         journal.finish()
         return advice
     return [*advice, f"to finish, repeat the command: {journal.command}"]

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from minik8s.cluster.providers.interface import Data, Handle, Logs, Provider
+from minik8s.cluster.providers.interface import Data, Diagnosis, Handle, Logs
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -55,7 +55,7 @@ class _Caller(NamedTuple):
     lease: str
 
 
-def problems(provider: Provider) -> list[str]:
+def problems(provider: Diagnosis) -> list[str]:
     """Describe why a cluster, running or not, cannot write: a full disk, and its lockouts."""
     found = asyncio.run(find(provider)) if provider.is_running() else []
     return [*filter(None, [provider.disk_problem()]), *map(str, found)]

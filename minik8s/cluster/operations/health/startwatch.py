@@ -15,7 +15,7 @@ from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import _crashes, lockouts
 from minik8s.cluster.operations.health.lockouts import Lockout, last_lines
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import DOWN, Data, Handle, Provider
+from minik8s.cluster.providers.interface import DOWN, Data, Diagnosis, Handle
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -46,7 +46,7 @@ async def race(*work: Coroutine[Any, Any, None]) -> None:
 class StartWatch:
     """Watches one start. ``starts_before`` is the provider's ``start_counts()`` from before it."""
 
-    def __init__(self, provider: Provider, progress: Progress, starts_before: dict[str, int]) -> None:
+    def __init__(self, provider: Diagnosis, progress: Progress, starts_before: dict[str, int]) -> None:
         self._provider = provider
         self._progress = progress
         self._starts_before = dict(starts_before)

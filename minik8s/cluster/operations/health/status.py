@@ -17,7 +17,7 @@ from minik8s.cluster.planning.machine import name as machine_name
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import snapshotschedule
-from minik8s.cluster.providers.interface import Advice, Handle, Provider, Row
+from minik8s.cluster.providers.interface import Advice, Diagnosis, Handle, Row
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
@@ -142,7 +142,7 @@ async def collect(home: Home) -> Status:
     return report
 
 
-def _crash_loops(provider: Provider, report: Status) -> list[str]:
+def _crash_loops(provider: Diagnosis, report: Status) -> list[str]:
     """Quote the log of each component that keeps being restarted, and is down again or has only just started."""
     problems = []
     for row in report.processes:

@@ -59,9 +59,10 @@ def fate_of(outcome: Outcome) -> Fate:
     return Fate.DISCARD if outcome.before is Before.DIRECTORY else Fate.PURGE
 
 
-def recover(provider: Diagnosis, start: Start, error: BaseException) -> str:
+def recover(start: Start, error: BaseException) -> str:
     """Give the cluster its fate, and return advice."""
     startup = start.startup
+    provider = start.diagnosis
     keeps_trying = isinstance(startup.spec.role, Joined)  # the fault may be another machine's
     if start.is_usable or keeps_trying:
         return ""

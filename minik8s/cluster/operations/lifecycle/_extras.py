@@ -2,14 +2,14 @@
 
 from functools import partial
 
-from minik8s.cluster.operations._phases.start import Extras, Start, phase_of
+from minik8s.cluster.operations._phases.start import Extras, Start, complete_spec, phase_of, preflight
 from minik8s.cluster.operations._podowners import with_pod_owners
 from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal, supersede
-from minik8s.cluster.operations._workflow.runner import Phase, nothing
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import relocation
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import Action, Provider, Startup
+from minik8s.cluster.providers.interface import Action, Lifecycle, Provider, Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Creator, Joined, Kubeadm, Origin, OwnStore, Standalone, Worker
 
@@ -25,24 +25,24 @@ def repairs(start: Start) -> list[Phase]:
             from minik8s.cluster.host.networking import rootless
 
             end = partial(rootless.in_host, end)
-        return [Phase("end-faults", "end any pause and partition", end, changes_cluster=False)]
-    has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.provider.is_beside_data
+        return [Phase("end-faults", "end any pause and partition", end, undo=Undo.NO_CHANGE)]
+    has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.diagnosis.is_beside_data
     if has_data_here and not datadirs.are_in_place(startup.home, startup.spec):
         from minik8s.cluster.operations.store import repair
 
         prepare = partial(repair.prepare, startup.home, startup.spec, startup.progress)
-        return [Phase("store", "put the store's missing or restored data in place", prepare, changes_cluster=False)]
+        return [Phase("store", "put the store's missing or restored data in place", prepare, undo=Undo.NO_CHANGE)]
     return []
 
 
-def settings(start: Start, journal: Journal) -> Extras:
+def settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
     """Return what validates, applies, verifies and undoes new settings."""
     startup = start.startup
     spec = startup.spec
-    if edits := start.provider.edits(journal.facts, startup.progress):
+    if edits := provider.edits(journal.facts, startup.progress):
         from minik8s.cluster.operations._phases import editedflags
 
-        return editedflags.for_up(start, edits, journal)
+        return editedflags.for_up(provider, start, edits, journal)
     may_name_files = spec.settings.get("flags") or spec.store.flags
     differs = startup.stored and startup.stored.settings != spec.settings
     if isinstance(spec.role, Worker) or not (may_name_files or differs or journal.facts):
@@ -61,7 +61,7 @@ def settings(start: Start, journal: Journal) -> Extras:
         from minik8s.cluster.operations._phases import rollout
 
         if flags := {process.name: flags for process, flags in change.affected()}:
-            waits.append(rollout.pods(start, flags))
+            waits.append(rollout.pods(start.diagnosis, provider, startup, flags))
     return Extras([change.check], change.phases(partial(start.repeat, waits)), waits, change.verification())
 
 
@@ -85,7 +85,7 @@ def sharing(start: Start, journal: Journal) -> Extras:
         store_settings()
 
     adopt = partial(settingssync.catch_up, spec, home)
-    catch_up = Phase("catch-up", "adopt the settings that changed on other machines", adopt, undo=nothing)
+    catch_up = Phase("catch-up", "adopt the settings that changed on other machines", adopt, undo=Undo.KEEP)
     return Extras(
         checks=[partial(settingssync.prepare, spec, home, progress, startup.options.timeout)],
         after_launch=[catch_up] if isinstance(spec.role, Creator) else [],  # one that joined must first be a voter
@@ -93,18 +93,30 @@ def sharing(start: Start, journal: Journal) -> Extras:
     )
 
 
-def finish_restore(home: Home, progress: Progress) -> None:
-    """Once a cluster has started, abandon an unfinished restore, or verify the workloads of a finished one."""
-    if home.restoring.exists():  # it has the backup's keys
+def after_restore(home: Home, progress: Progress) -> list[Phase]:
+    """Return what abandons an unfinished restore, or verifies a finished one, once the cluster has started.
+
+    Run it outside the cluster's user namespace.
+    """
+
+    def abandon() -> None:
         from minik8s.cluster.operations.lifecycle import down
 
-        with_pod_owners(Home(home.name, home.restoring), partial(down.remove_folder, home.restoring))
-    if supersede(home, RESTORE_BACKUP):
-        progress.note("abandoned an unfinished mk8s backup restore, which had replaced nothing")
-    if home.unverified_restore.exists():
-        from minik8s.cluster.operations.recovery import restored
+        if home.restoring.exists():  # it has the backup's keys
+            with_pod_owners(Home(home.name, home.restoring), partial(down.remove_folder, home.restoring))
+        if supersede(home, RESTORE_BACKUP):
+            progress.note("abandoned an unfinished mk8s backup restore, which had replaced nothing")
 
-        restored.verify_recorded(home, progress)
+    phases = []
+    if home.restoring.exists() or home.journal(RESTORE_BACKUP).exists():
+        phases.append(
+            Phase("abandon-restore", "remove what an unfinished restore has left", abandon, undo=Undo.NO_CHANGE)
+        )
+    if home.unverified_restore.exists():
+        from minik8s.cluster.operations.lifecycle import restored
+
+        phases.append(restored.verify_pending(home, progress))
+    return phases
 
 
 def start_of(provider: Provider, startup: Startup) -> Start:
@@ -119,9 +131,9 @@ def start_of(provider: Provider, startup: Startup) -> Start:
     actions = [*launch.prepare, *_relocation(startup), *launch.start]
     if isinstance(role, Origin):
         actions = _returning(startup, actions)
-    start = Start(provider, startup, list(map(phase_of, actions)), was_running=was_running)
-    start.complete_spec()
-    return start
+    complete_spec(provider, startup)
+    checks = [partial(preflight, provider, startup)]
+    return Start(provider, startup, list(map(phase_of, actions)), checks, was_running=was_running)
 
 
 def _relocation(startup: Startup) -> list[Action]:

@@ -5,16 +5,15 @@ from minik8s.cluster.operations._phases.start import Start, phase_of
 from minik8s.cluster.operations._workflow import journal
 from minik8s.cluster.operations.lifecycle import joining
 from minik8s.cluster.operations.store import rejoin
-from minik8s.cluster.providers.interface import Action, Provider, Startup
+from minik8s.cluster.providers.interface import Action, Diagnosis, Startup
 
 
 class JoinedStart(Start):
-    def __init__(self, provider: Provider, startup: Startup, *, was_running: bool) -> None:
-        launch = Action("processes", "start the node's missing components", self._launch)
-        super().__init__(provider, startup, [phase_of(launch)], was_running=was_running)
+    """It has no checks: ``join`` has checked this machine."""
 
-    def preflight(self) -> None:
-        """``join`` has checked this machine."""
+    def __init__(self, diagnosis: Diagnosis, startup: Startup, *, was_running: bool) -> None:
+        launch = Action("processes", "start the node's missing components", self._launch)
+        super().__init__(diagnosis, startup, [phase_of(launch)], was_running=was_running)
 
     def _launch(self) -> None:
         startup = self.startup

@@ -36,7 +36,7 @@ def place(options: UpOptions, home: Home, progress: Progress, run: Callable[[Sta
         else:
             desired_spec(home.name, copy.deepcopy(options), copy.deepcopy(stored), "")
 
-    prepare = partial(_site.prepare, home=home, progress=progress, dry_run=options.dry_run, checks=[check_options])
+    prepare = partial(_site.run, home=home, progress=progress, dry_run=options.dry_run, checks=[check_options])
     prepare([] if stored else _site.predecessor(home, progress))
     if orchestrator:
         return run(Startup(options, home, progress, orchestrator.desired_spec(options, home, stored), stored, ""))

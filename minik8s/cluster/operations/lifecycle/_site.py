@@ -6,7 +6,7 @@ from functools import partial
 from minik8s.cluster.operations import _layermigration
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import journal_of_up_part
-from minik8s.cluster.operations._workflow.runner import Phase, Step, nothing
+from minik8s.cluster.operations._workflow.runner import Phase, Step, Undo
 from minik8s.cluster.operations.lifecycle import orphans, relocation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
@@ -25,7 +25,7 @@ def predecessor(home: Home, progress: Progress) -> list[Phase]:
     from minik8s.cluster.operations.lifecycle.down import remove_orphan
 
     description = f"remove what still runs of the cluster that was deleted from {home.path}"
-    return [Phase("predecessor", description, partial(remove_orphan, home, progress), changes_cluster=False)]
+    return [Phase("predecessor", description, partial(remove_orphan, home, progress), undo=Undo.NO_CHANGE)]
 
 
 def claim(home: Home, stored: Spec | None, progress: Progress) -> list[Phase]:
@@ -33,7 +33,7 @@ def claim(home: Home, stored: Spec | None, progress: Progress) -> list[Phase]:
     if not relocation.needs_claim(home, stored):
         return []
     description = f"make {home.path} independent of any place from which it was copied or moved"
-    return [Phase("claim", description, partial(relocation.claim, home, stored, progress), undo=nothing)]
+    return [Phase("claim", description, partial(relocation.claim, home, stored, progress), undo=Undo.KEEP)]
 
 
 def layers(progress: Progress) -> list[Phase]:
@@ -41,12 +41,12 @@ def layers(progress: Progress) -> list[Phase]:
     if not imagecache.needs_migration():
         return []
     description = "check the pulled layers, and move them to the data directory"
-    return [Phase("layers", description, partial(_layermigration.run_if_needed, progress), changes_cluster=False)]
+    return [Phase("layers", description, partial(_layermigration.run_if_needed, progress), undo=Undo.NO_CHANGE)]
 
 
-def prepare(
+def run(
     phases: Sequence[Phase], home: Home, progress: Progress, *, dry_run: bool = False, checks: Sequence[Step] = ()
 ) -> None:
-    """Run such phases. Most starts have none, and pay for no check."""
+    """Run phases that precede or follow those of ``up``. Most starts have none, and pay for no check."""
     if phases:
         runner.run_part(phases, journal_of_up_part(home), progress, dry_run=dry_run, checks=checks)

@@ -69,7 +69,7 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
         return
     with failure.exclusively(home, progress.note):
         spec = Spec.load(home)
-        _site.prepare(_site.claim(home, spec, progress), home, progress)
+        _site.run(_site.claim(home, spec, progress), home, progress)
         up.start(up.UpOptions(home.name), home, spec, progress, network.netns_error())
         ports.release()
     try:

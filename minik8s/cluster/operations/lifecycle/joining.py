@@ -24,7 +24,7 @@ from minik8s.cluster.operations import _layermigration
 from minik8s.cluster.operations._phases import verify
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import JOIN, Journal
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
 from minik8s.cluster.operations.nodes import settingssync
@@ -137,7 +137,7 @@ def _phases_of_first_join(journal: Journal, options: JoinOptions, progress: Prog
             asyncio.run(leave_store(home))
 
     return [
-        Phase("directory", f"create {home.path}", create, undo=None if has_data else delete),
+        Phase("directory", f"create {home.path}", create, undo=Undo.IMPOSSIBLE if has_data else delete),
         Phase("register", f"get the certificates and settings of node {options.node}", register, undo=unregister),
         _starting(home, options, progress),
     ]
@@ -200,7 +200,7 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     )
     stop = Phase("stop", f"stop node {node} and its pods", take_down)
     restart = _starting(home, options, progress)
-    advise = Phase("advise", "say what is not verified", partial(progress.note, _UNVERIFIED), changes_cluster=False)
+    advise = Phase("advise", "say what is not verified", partial(progress.note, _UNVERIFIED), undo=Undo.NO_CHANGE)
     if requested_role is Worker:
         renew = Phase("renew", "get new certificates", renew_worker)
         return [claim, renew, stop, restart, advise if has_new_ca else verify.workloads(journal, progress)]

@@ -12,7 +12,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import replicas, verify
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import restarting, up
 from minik8s.cluster.operations.nodes import membership
 from minik8s.cluster.progress import Progress
@@ -136,7 +136,7 @@ def _draining(
 
     return [
         Phase("drain", f"cordon {node}, and evict its pods", evict, check=check, undo=lambda: _ask(uncordon())),
-        Phase("verify-workloads", "wait until their replacements are ready", await_moved, changes_cluster=False),
+        Phase("verify-workloads", "wait until their replacements are ready", await_moved, undo=Undo.NO_CHANGE),
     ]
 
 

@@ -1,7 +1,7 @@
 """``mk8s up``: creates, resumes, grows or reconfigures a cluster, and waits until it is usable.
 
 :func:`_run` lists the phases. :mod:`._placement` chooses where they run, and :mod:`._extras` those that only some
-clusters have. A ``Provider`` runs the cluster's processes.
+clusters have. A ``Provider`` lists those of the launch, and runs the cluster's processes.
 """
 
 from dataclasses import dataclass, replace
@@ -10,13 +10,13 @@ from minik8s.cluster.operations._phases.start import Start
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import UP_PART, journal_of_up, journal_of_up_part, supersede
 from minik8s.cluster.operations._workflow.runner import Phase
-from minik8s.cluster.operations.lifecycle import _extras, _placement
+from minik8s.cluster.operations.lifecycle import _extras, _placement, _site
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
-from minik8s.cluster.providers.interface import Diagnosis, Provider, Startup
+from minik8s.cluster.providers.interface import Provider, Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -42,8 +42,7 @@ def up(options: UpOptions, progress: Progress) -> Result:
     home = Home(options.name, options.parent)
     with runner.locked(home, progress, dry_run=options.dry_run):
         result = _placement.place(options, home, progress, _run)
-        if not options.dry_run:
-            _extras.finish_restore(home, progress)
+        _site.run(_extras.after_restore(home, progress), home, progress, dry_run=options.dry_run)
     return result
 
 
@@ -51,13 +50,13 @@ def _run(startup: Startup, provider: Provider | None = None) -> Result:
     journal = journal_of_up(startup.home)
     provider = provider or registry.provider_for(startup.home, startup.spec)
     start = _extras.start_of(provider, startup)
-    settings = _extras.settings(start, journal)
+    settings = _extras.settings(provider, start, journal)
     sharing = _extras.sharing(start, journal)
-    checks = [start.preflight, *sharing.checks, *settings.checks]
+    checks = [*start.checks, *sharing.checks, *settings.checks]
     phases = [
         *settings.before_launch,
         *_extras.repairs(start),
-        *_guarded_launch(provider, start),
+        *_guarded_launch(start),
         *sharing.after_launch,
         *settings.after_launch,
         start.wait,
@@ -71,15 +70,14 @@ def _run(startup: Startup, provider: Provider | None = None) -> Result:
     return Result(startup.home, startup.spec, startup.changed or bool(settings.before_launch))
 
 
-def _guarded_launch(provider: Diagnosis, start: Start) -> list[Phase]:
+def _guarded_launch(start: Start) -> list[Phase]:
     """Return the phases of the launch. After a failure from there on, :mod:`._aftermath` sees to the cluster."""
     first, *others = start.launch
-    assert first.recover is None, "a launch's first action holds nothing"
 
     def recover(error: BaseException) -> str:
         from minik8s.cluster.operations.lifecycle import _aftermath
 
-        return _aftermath.recover(provider, start, error)
+        return _aftermath.recover(start, error)
 
     return [replace(first, recover=recover), *others]
 
@@ -111,5 +109,5 @@ def start(
     begun = _extras.start_of(registry.provider_for(home, spec), startup)
     phases = [*_extras.repairs(begun), *begun.launch]
     listing = Progress(quiet=True) if options.dry_run else progress
-    runner.run_part(phases, journal_of_up_part(home), listing, dry_run=options.dry_run, checks=[begun.preflight])
+    runner.run_part(phases, journal_of_up_part(home), listing, dry_run=options.dry_run, checks=begun.checks)
     return spec, startup.plan, startup.running_components

@@ -23,7 +23,7 @@ from minik8s.cluster.operations.lifecycle.up import UpOptions, start
 from minik8s.cluster.operations.nodes import settingssync
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import Data, Provider
+from minik8s.cluster.providers.interface import Data, Handle, Lifecycle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
@@ -50,14 +50,14 @@ def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = F
         runner.run(phases, journal, progress, dry_run=dry_run, checks=[partial(_check, provider)])
 
 
-def _check(provider: Provider) -> None:
+def _check(provider: Handle) -> None:
     if not provider.is_running():
         raise ClusterError(f"cluster {provider.home.name} is not running: {provider.start_command} starts this version")
     if full_disk := disk.problem(provider.home):  # new processes could not start
         raise ClusterError(f"nothing was upgraded: {full_disk}")
 
 
-def _preparation(provider: Provider, journal: Journal, progress: Progress) -> Phase:
+def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> Phase:
     """Return the phase after which a restarted component runs this version."""
     home = provider.home
     spec = provider.spec

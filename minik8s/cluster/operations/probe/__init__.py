@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection
 from minik8s.cluster.operations.probe import _steps
 from minik8s.cluster.operations.probe._results import Failed, Outcome, Report, Result, Skipped
 from minik8s.cluster.operations.probe._session import REQUEST_ERRORS, Session, describe
-from minik8s.cluster.providers.interface import RUNNING, Provider
+from minik8s.cluster.providers.interface import RUNNING, Components
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import Client, Config
 
@@ -25,7 +25,7 @@ _TIMEOUT = 30.0
 
 
 def run(
-    provider: Provider,
+    provider: Components,
     *,
     timeout: float = _TIMEOUT,
     nodes: Collection[str] | None = None,
@@ -34,7 +34,7 @@ def run(
 ) -> Report:
     """Try each step for up to ``timeout`` seconds, and remove the probe's objects, also after Ctrl-C.
 
-    A broken cluster raises nothing. Call this in the machine's network, and not through ``Provider.in_network``.
+    A broken cluster raises nothing. Call this in the machine's network, and not through ``Handle.in_network``.
     Pods run on ``nodes``, by default on all. Without ``outside_names``, the machine's resolver is not asked.
     """
     return asyncio.run(
@@ -43,7 +43,7 @@ def run(
 
 
 async def run_async(
-    provider: Provider,
+    provider: Components,
     *,
     timeout: float = _TIMEOUT,
     nodes: Collection[str] | None = None,

@@ -12,7 +12,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cluster.operations.probe import _objects
 from minik8s.cluster.operations.probe._objects import Server
 from minik8s.cluster.operations.probe._results import Failed, Pending, Skipped
-from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.interface import Components
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError, streams
 
@@ -42,7 +42,13 @@ class Session:
     """What the steps share. ``servers`` and ``user`` are known after the step that schedules the pods."""
 
     def __init__(
-        self, provider: Provider, client: Client, timeout: float, nodes: Collection[str] | None, *, outside_names: bool
+        self,
+        provider: Components,
+        client: Client,
+        timeout: float,
+        nodes: Collection[str] | None,
+        *,
+        outside_names: bool,
     ) -> None:
         self.provider = provider
         self.spec = provider.spec

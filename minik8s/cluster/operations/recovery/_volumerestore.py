@@ -5,7 +5,7 @@ from functools import partial
 
 from minik8s.cluster.operations._phases import serviceranges
 from minik8s.cluster.operations._rewrites import localize
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle.down import take_down
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
@@ -17,13 +17,13 @@ from minik8s.cluster.state.spec import Spec
 def from_outside(restore: Restore, home: Home, progress: Progress, *, dry_run: bool) -> list[Phase]:
     """Return the phases that create the cluster if need be, and repeat the command beside its volumes."""
     check = partial(restore.check, dry_run=dry_run)
-    fill = Phase("toolbox", "restore into the cluster's volumes", restore.run, check=check, changes_cluster=False)
+    fill = Phase("toolbox", "restore into the cluster's volumes", restore.run, check=check, undo=Undo.NO_CHANGE)
     if restore.new_cluster is None:
         return [fill]
     spec, options = restore.new_cluster
     serviceranges.choose(spec, home, options, progress)
     purge = partial(take_down, home, Progress(quiet=True), purge=True)
-    return [Phase("project", "create the cluster's project", restore.create, undo=purge, changes_cluster=False), fill]
+    return [Phase("project", "create the cluster's project", restore.create, undo=Undo.NO_CHANGE, clean_up=purge), fill]
 
 
 def moving_in(volumes: Volumes, staged: Home, home: Home, progress: Progress) -> Phase:

@@ -28,9 +28,9 @@ from minik8s.cluster.operations._podowners import with_pod_owners
 from minik8s.cluster.operations._rewrites import localize, userfiles
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal
-from minik8s.cluster.operations._workflow.runner import Phase
-from minik8s.cluster.operations.lifecycle import down, restarting
-from minik8s.cluster.operations.recovery import _archive, _volumerestore, restored
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
+from minik8s.cluster.operations.lifecycle import down, restarting, restored
+from minik8s.cluster.operations.recovery import _archive, _volumerestore
 from minik8s.cluster.operations.store import datadirs, livestore, rejoin, repair
 from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
@@ -289,11 +289,11 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
 
     check = rehearse if dry_run else None
     return [
-        Phase("unpack", "unpack and verify the backup", unpack, check=check, undo=discard, changes_cluster=False),
-        Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, changes_cluster=False),
+        Phase("unpack", "unpack and verify the backup", unpack, check=check, undo=Undo.NO_CHANGE, clean_up=discard),
+        Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, undo=Undo.NO_CHANGE),
         restored.verify_later(record),
         *swap,
-        Phase("clean-up", "remove the scratch files", discard, changes_cluster=False),
+        Phase("clean-up", "remove the scratch files", discard, undo=Undo.NO_CHANGE),
     ]
 
 

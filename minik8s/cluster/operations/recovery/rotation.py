@@ -21,9 +21,8 @@ from minik8s.cluster.operations._phases import verify
 from minik8s.cluster.operations._rewrites import keyobjects
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase
-from minik8s.cluster.operations.lifecycle import down, restarting
-from minik8s.cluster.operations.recovery import restored
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
+from minik8s.cluster.operations.lifecycle import down, restarting, restored
 from minik8s.cluster.operations.store import datadirs, rejoin, storevalues
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
@@ -91,7 +90,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             "machines",
             "list the machines that must join again",
             lambda: others.extend(asyncio.run(_other_machines(home, spec))),
-            changes_cluster=False,
+            undo=Undo.NO_CHANGE,
         ),
         verify.workloads(journal, progress),
         verify.traffic(journal, progress),

@@ -9,8 +9,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._rewrites import keyobjects, localize
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase
-from minik8s.cluster.operations.recovery import restored
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
+from minik8s.cluster.operations.lifecycle import restored
 from minik8s.cluster.operations.store import datadirs, livestore, rebuilding, repair, snapshots
 from minik8s.cluster.operations.store.datadirs import Contents
 from minik8s.cluster.progress import Progress
@@ -77,7 +77,7 @@ def _verification(provider: Handle, wanted: snapshots.Snapshot, keys: list[str],
         return restored.verify_later(partial(restored.record, values, spec, home, keys))
     if repair.corrupt_keys(values):  # the components that list them wait
         advice = f"the workloads are not verified, since more objects are corrupt: mk8s store check --name {home.name}"
-        return Phase("advise", "say what is left to repair", partial(progress.note, advice), changes_cluster=False)
+        return Phase("advise", "say what is left to repair", partial(progress.note, advice), undo=Undo.NO_CHANGE)
     return restored.verify_now(values, spec, home, progress, keys=keys, deleted=set(keys) - present.keys())
 
 

@@ -17,7 +17,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import replicas, verify
 from minik8s.cluster.operations._phases.firstsync import Restarts
 from minik8s.cluster.operations._rewrites import localize
-from minik8s.cluster.operations._workflow.runner import Phase
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
@@ -57,13 +57,13 @@ def verify_now(
         before["ready"] |= _ready_replicas(saved, keys, spec, home)
         verify.await_return(provider_of(home), before, progress)
 
-    return Phase("verify-workloads", "wait for the workloads that were ready when saved", wait, changes_cluster=False)
+    return Phase("verify-workloads", "wait for the workloads that were ready when saved", wait, undo=Undo.NO_CHANGE)
 
 
 def verify_later(write_record: Callable[[], None]) -> Phase:
     """Return the phase that writes the :func:`record`."""
     description = "have the next up wait for the workloads that were ready when saved"
-    return Phase("record-workloads", description, write_record, changes_cluster=False)
+    return Phase("record-workloads", description, write_record, undo=Undo.NO_CHANGE)
 
 
 def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[str] = ()) -> None:
@@ -109,7 +109,7 @@ def verify_pending(home: Home, progress: Progress) -> Phase:
             if provider_of(home).take_file(home.unverified_restore, file):
                 verify_recorded(home, progress, file)
 
-    return Phase("verify-restore", "wait for the workloads of a preceding restore", run, changes_cluster=False)
+    return Phase("verify-restore", "wait for the workloads of a preceding restore", run, undo=Undo.NO_CHANGE)
 
 
 def verify_recorded(home: Home, progress: Progress, file: Path | None = None) -> None:

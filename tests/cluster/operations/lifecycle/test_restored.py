@@ -9,7 +9,7 @@ import pytest
 from minik8s.cluster import ClusterError, deadline
 from minik8s.cluster.operations._phases import kubeletswitch, verify
 from minik8s.cluster.operations._workflow.journal import journal_of_up
-from minik8s.cluster.operations.recovery import restored
+from minik8s.cluster.operations.lifecycle import restored
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
