@@ -11,12 +11,14 @@ from minik8s.componentbase import lazyimport
 def main(argv: list[str] | None = None) -> int:
     gc.disable()  # imports leave next to no garbage
     from minik8s.componentbase import logs, process
+    from minik8s.componentbase.linux import netns
     from minik8s.kubeclient import ConfigError
     from minik8s.kubelet import component
     from minik8s.kubelet.options import read
 
     gc.freeze()
     gc.enable()
+    netns.enter_deferred()
     options = read(argv)
     logs.setup(options.verbosity)
     os.umask(0o022)  # volume directories must be readable by non-root containers, whatever umask we inherit

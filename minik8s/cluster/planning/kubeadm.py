@@ -74,9 +74,10 @@ def plan(spec: Spec, home: Home) -> Plan:
     result = Plan([processes["published"]])
     for node in spec.node_names:
         kubelet = processes[f"kubelet-{node}"]
-        result.processes.append(
-            replace(kubelet, module="minik8s.cluster.providers._kubeadm.kubelet", flags=(kubelet.namespace,))
-        )
+        flags = [kubelet.namespace]
+        if isinstance(spec.network, Rootless):  # it cannot return to the machine's network, and must keep it
+            flags += [flag for flag in kubelet.flags if flag.startswith("--machine-registries=")]
+        result.processes.append(replace(kubelet, module="minik8s.cluster.providers._kubeadm.kubelet", flags=(*flags,)))
         if isinstance(spec.network, Rootless):  # without subordinate ids, a pod may not change the node's rules
             proxy = processes[f"proxy-{node}"]
             result.processes.append(replace(proxy, flags=(*proxy.flags, "--cluster-dns=")))

@@ -171,6 +171,19 @@ def _run(
     return _run_component(process, log, gate, predecessor)
 
 
+def _enter_node_network(process: Process) -> None:
+    namespace = f"/run/netns/{process.namespace}"
+    pulls_from_machine = any(flag.startswith("--machine-registries=") for flag in process.flags)
+    if pulls_from_machine and process.module != "minik8s.kubelet":  # it executes the kubelet
+        netns.defer(namespace)
+        return
+    # The proxy relays the machine's DNS and HTTP proxy, and the cloud provider reads which ports a user may open.
+    # The ingress controller asks the machine's resolver for ExternalNames.
+    if pulls_from_machine or process.module in ("minik8s.proxy", "minik8s.cloud", "minik8s.addons.ingress"):
+        netns.keep_machine_network()
+    netns.enter(namespace)
+
+
 def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> int:
     if process.listens or predecessor:
         from minik8s.cluster.processes import listeners  # most processes take over no socket
@@ -179,13 +192,7 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
     if not process.program:
         debugging.set_up()  # while still in the machine's network, where an editor can reach it
     if process.namespace:
-        has_registries = any(flag.startswith("--machine-registries=") for flag in process.flags)
-        pulls_from_machine = process.module == "minik8s.kubelet" and has_registries
-        # The proxy relays the machine's DNS and HTTP proxy, and the cloud provider reads which ports a user may open.
-        # The ingress controller asks the machine's resolver for ExternalNames.
-        if pulls_from_machine or process.module in ("minik8s.proxy", "minik8s.cloud", "minik8s.addons.ingress"):
-            netns.keep_machine_network()
-        netns.enter(f"/run/netns/{process.namespace}")
+        _enter_node_network(process)
     # Not at the top, where it would load asyncio before the supervisor can answer its first request.
     from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 

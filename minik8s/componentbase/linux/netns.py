@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 _NS_GET_USERNS = 0xB701
 _NEEDED_CAPABILITIES = 1 << 12 | 1 << 21  # CAP_NET_ADMIN, CAP_SYS_ADMIN
 _CURRENT = "/proc/thread-self/ns/net"
+#: The descriptor of the namespace that :func:`enter_deferred` is to enter.
+_DEFERRED_VARIABLE = "MK8S_NODE_NETWORK"
 _machine: "Executor | None" = None
 
 
@@ -67,6 +69,21 @@ def keep_machine_network() -> None:
     global _machine
     _machine = ThreadPoolExecutor(1, "machine-network")
     _machine.submit(int).result()  # threads start on first use
+
+
+def defer(path: str) -> None:
+    """Leave it to a program that this process executes to enter a namespace, since no thread survives an exec."""
+    descriptor = os.open(path, os.O_RDONLY)
+    os.set_inheritable(descriptor, True)
+    os.environ[_DEFERRED_VARIABLE] = str(descriptor)
+
+
+def enter_deferred() -> None:
+    """Keep the machine's network, and enter the namespace of :func:`defer`, if any. Call before opening a socket."""
+    if descriptor := os.environ.pop(_DEFERRED_VARIABLE, ""):
+        keep_machine_network()
+        enter_open(int(descriptor))
+        os.close(int(descriptor))
 
 
 def machine_network() -> "Executor | None":
