@@ -19,6 +19,7 @@ _LEVELS = {"warn": "WARNING", "panic": "CRITICAL", "fatal": "CRITICAL"}
 #: At shutdown: how long to wait for a leadership transfer, and then for running client calls.
 _TRANSFER_SECONDS = 0.5
 _GRACE_SECONDS = 0.2
+_BALLAST_SECONDS = 60.0
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -106,6 +107,7 @@ async def serve(config: object) -> int:
         log.info("member %x serves clients on %s", member.id, ", ".join(config.listen_client_urls))
         background.append(asyncio.create_task(notify_periodically(api.watch, config.progress_notify_seconds)))
         background.append(asyncio.create_task(release_periodically(member.state.backend.path)))
+        background.append(asyncio.create_task(_keep_ballast(config)))
         if config.compaction_retention:
             background.append(asyncio.create_task(_compact(api, config)))
         stop_waiter = asyncio.create_task(stop_requested.wait())
@@ -126,6 +128,17 @@ async def serve(config: object) -> int:
         log.warning("this member has been removed from the cluster")
     running.result()
     return 0
+
+
+async def _keep_ballast(config: "ServerConfig") -> None:
+    from minik8s.componentbase.host import ballast
+
+    while True:
+        try:
+            ballast.ensure(config.data_dir)
+        except OSError as error:
+            log.warning("cannot set room aside for a full disk: %s", error)
+        await asyncio.sleep(_BALLAST_SECONDS)
 
 
 async def _compact(api: "Api", config: "ServerConfig") -> None:

@@ -11,6 +11,8 @@ from contextvars import ContextVar
 
 from minik8s.componentbase.host import system
 
+_UNRESERVED_BYTES = 16 << 20
+
 
 class Environment:
     """The real clock, random numbers and disk. A simulation subclasses it, and calls :func:`enter`."""
@@ -29,8 +31,13 @@ class Environment:
         return time.monotonic()
 
     def allocate(self, fd: int, offset: int, size: int) -> None:
-        """Reserve disk space in a file, so that later writes to it need not change its metadata."""
-        system.allocate(fd, offset, size)
+        """Reserve disk space in a file, so that later writes to it need not change its metadata.
+
+        On a nearly full disk, reserve nothing: the database needs that room, and the file grows as it is written.
+        """
+        disk = os.fstatvfs(fd)
+        if disk.f_bavail * disk.f_frsize >= size + _UNRESERVED_BYTES:
+            system.allocate(fd, offset, size)
 
     def write(self, fd: int, data: bytes, offset: int) -> int:
         """Write at an offset of a file without syncing. Return the number of bytes written."""

@@ -4,7 +4,6 @@ import asyncio
 import os
 import shlex
 from dataclasses import replace
-from pathlib import Path
 from typing import TypeVar
 
 from minik8s.apimachinery import quantity
@@ -14,11 +13,11 @@ from minik8s.cli.util.session import Session
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.operations.health import diskusage
-from minik8s.cluster.operations.health.diskusage import Kind, Use
+from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.providers.usage import Kind, Room, Use
 from minik8s.cluster.state import pidfile
-from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Compose, Rootless
+from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase.host import diskspace
 from minik8s.diagnosis import Diagnosis, Finding, Survey
 from minik8s.kubeclient import ApiError, Client, TransportError
@@ -30,7 +29,6 @@ _MEGABYTE = 10**6
 #: Less than this is not worth listing.
 _SMALLEST = _MEGABYTE // 2
 _FREE_SPACE = "Free disk space, for example with one of these commands. What they delete is lost."
-_IN_DOCKER = "The nodes use the disk of Docker's volumes. To see what takes it, run on the machine: docker system df -v"
 _WAIT = (
     "Wait: the node's condition ends five minutes after its disk has room, unless the kubelet's flags say otherwise."
 )
@@ -41,28 +39,41 @@ async def with_usage(result: _ResultT, findings: list[Finding], session: Session
     home = home_of(session.config)
     if home is None:
         return result
-    spec = Spec.load(home) if home.exists() else None  # a clone's cluster has no folder
-    if spec is None or isinstance(spec.layout, Compose):
-        pressures = [each for each in findings if each.reason == "DiskPressure"]  # a full disk's report says it already
-        return _with(result, {id(each): replace(each, advice=f"{each.advice} {_IN_DOCKER}") for each in pressures})
-    disk = diskspace.containing(home.path)
+    try:
+        return _with(result, await _explain(findings, session.client, provider_of(home)))
+    except (OSError, ClusterError) as error:
+        return replace(result, notes=(*result.notes, f"cannot measure what the cluster uses: {error}"))
+
+
+async def _explain(findings: list[Finding], client: Client, provider: Provider) -> dict[int, Finding]:
+    """Return better findings for those about the cluster's own disk, by the ids of the old ones."""
+    home = provider.home
+    spec = provider.spec
     local = [each for each in findings if each.reason == "DiskFull" or each.path[-1].name in spec.node_names]
-    if disk is None or not local:
-        return result
+    if not local:
+        return {}
+    # A cluster whose data are elsewhere may still have a folder, on a disk that is full.
+    is_home_full = diskspace.is_full(home.path)
+    elsewhere = None if is_home_full and home.exists() else await asyncio.to_thread(provider.usage_elsewhere)
+    if elsewhere:
+        room = elsewhere.room
+        disk = f"{elsewhere.disk_name}: {room.free / _MEGABYTE:.0f} MB of {room.size / _MEGABYTE:.0f} MB free"
+    else:
+        room = Room.of(home.path)
+        disk = str(diskspace.containing(home.path))
     explained = {}
     short = []
+    is_full = any(finding.reason == "DiskFull" for finding in local) or (is_home_full and not elsewhere)
     for finding in local:
-        if not disk.is_full and await _has_room(session.client, finding.path[-1].name, home.path):
+        if not is_full and await _has_room(client, finding.path[-1].name, room):
             explained[id(finding)] = replace(finding, details=(f"there is room again ({disk})",), advice=_WAIT)
         else:
             short.append(finding)
     if short:
-        try:
-            details = (f"{disk}; the cluster uses:", *await _rows(session.client, home, spec))
-        except (OSError, ClusterError) as error:
-            return replace(result, notes=(*result.notes, f"cannot measure what the cluster uses: {error}"))
+        uses = elsewhere.uses if elsewhere else await asyncio.to_thread(diskusage.measure, home, spec)
+        details = (f"{disk}; the cluster uses:", *await _rows(client, uses, provider, on_nodes=bool(elsewhere)))
         explained[id(short[0])] = replace(short[0], details=details, advice=_FREE_SPACE)
-    return _with(result, explained)
+    return explained
 
 
 def _with(result: _ResultT, explained: dict[int, Finding]) -> _ResultT:
@@ -70,18 +81,14 @@ def _with(result: _ResultT, explained: dict[int, Finding]) -> _ResultT:
     return replace(result, findings=tuple(explained.get(id(each), each) for each in result.findings))
 
 
-async def _has_room(client: Client, node: str, folder: Path) -> bool:
+async def _has_room(client: Client, node: str, room: Room) -> bool:
     """Return whether the disk is known to be above the hard eviction thresholds of a node's kubelet."""
     try:
         answer = await client.json("GET", f"/api/v1/nodes/{node}/proxy/configz", timeout=_TIMEOUT)
     except (ApiError, TransportError):
         return False
     configuration = answer["kubeletconfig"]
-    disk = os.statvfs(folder)
-    amounts = {
-        "available": (disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize),
-        "inodesFree": (disk.f_favail, disk.f_files),
-    }
+    amounts = {"available": (room.free, room.size), "inodesFree": (room.free_inodes, room.inodes)}
     for field in ("evictionHard", "evictionSoft"):
         for signal, least in (configuration.get(field) or {}).items():
             resource, _, measure = signal.partition(".")
@@ -92,12 +99,13 @@ async def _has_room(client: Client, node: str, folder: Path) -> bool:
     return True
 
 
-async def _rows(client: Client, home: Home, spec: Spec) -> list[str]:
-    uses = [use for use in await asyncio.to_thread(diskusage.measure, home, spec) if use.size >= _SMALLEST]
+async def _rows(client: Client, uses: list[Use], provider: Provider, *, on_nodes: bool) -> list[str]:
+    """Return two lines for each use, the largest first. With ``on_nodes``, only the nodes can reach the paths."""
+    uses = sorted((use for use in uses if use.size >= _SMALLEST), key=lambda use: -use.size)
     claims = await _claims(client) if any(use.kind is Kind.VOLUME for use in uses) else {}
     rows = []
     for use in uses:
-        name, remedy = _describe(use, claims, home, spec)
+        name, remedy = _describe(use, claims, provider, on_nodes=on_nodes)
         rows += [f"{use.size / _MEGABYTE:6.0f} MB  {name}", f"{'':11}{remedy}"]
     return rows
 
@@ -114,28 +122,33 @@ async def _claims(client: Client) -> dict[str, str]:
     return {name: f"claim {claim['namespace']}/{claim['name']}" for name, claim in references.items() if claim}
 
 
-def _describe(use: Use, claims: dict[str, str], home: Home, spec: Spec) -> tuple[str, str]:
+def _describe(use: Use, claims: dict[str, str], provider: Provider, *, on_nodes: bool) -> tuple[str, str]:
     """Return the name of a use, and the command that frees it. Deleting an object would need room in the store."""
+    home = provider.home
+    shell = f"{local_command('node shell', home)} {use.node} -- "
     if use.kind is Kind.VOLUME:
         [path] = use.paths
         empty = shlex.join(["find", "-H", str(path), "-xdev", "-mindepth", "1", "-delete"])
-        return claims.get(path.name, f"volume {path.name}"), _as_owner(empty, use.node, home, spec)
+        prefix = shell if on_nodes else _as_owner(use.node, provider, shell)
+        return claims.get(path.name, f"volume {path.name}"), prefix + empty
     if use.kind is Kind.LOGS:
         files = ["-H", *map(str, use.paths), "-type", "f", "-name", "*.log*"]
-        return "logs", f"find {shlex.join(files)} -exec truncate -s 0 {{}} +"
+        return "logs", f"{shell if on_nodes else ''}find {shlex.join(files)} -exec truncate -s 0 {{}} +"
+    remove_image = f"{local_command('image rm', home)} IMAGE"
     return {
-        Kind.IMAGES: ("images", f"{local_command('image rm', home)} IMAGE"),
+        Kind.IMAGES: ("images", remove_image),
+        Kind.ENGINE_IMAGES: ("the engine's images, also those of other projects", remove_image),
         Kind.UNNEEDED_LAYERS: ("layers that no cluster needs", "mk8s image prune"),
         Kind.PODS: ("the temporary files of pods", "they go when their pods are evicted or deleted"),
-        Kind.STORE: ("the store", f"{local_command('store compact', home)}   # once there is room for a copy of it"),
+        Kind.STORE: ("the store", local_command("store compact", home)),
     }[use.kind]
 
 
-def _as_owner(command: str, node: str, home: Home, spec: Spec) -> str:
-    """Make a command run where the files of a plain user's pods can be deleted."""
-    if not isinstance(spec.network, Rootless):
-        return command
-    if pidfile.running(home, f"kubelet-{node}") or pidfile.running(home, f"proxy-{node}"):
-        return f"{local_command('node shell', home)} {node} -- {command}"
+def _as_owner(node: str, provider: Provider, shell: str) -> str:
+    """Return the prefix that makes a command run where the files of a plain user's pods can be deleted."""
+    if not isinstance(provider.spec.network, Rootless):
+        return ""
+    if pidfile.running(provider.home, f"kubelet-{node}") or pidfile.running(provider.home, f"proxy-{node}"):
+        return shell
     has_subordinate_ids = rootless.subordinate_ids(os.getuid())
-    return f"unshare --map-root-user {'--map-auto ' if has_subordinate_ids else ''}{command}"
+    return f"unshare --map-root-user {'--map-auto ' if has_subordinate_ids else ''}"

@@ -137,7 +137,9 @@ def _write_problems(home: Home) -> list[str]:
 
 
 def _compact(options: NameOptions) -> None:
-    provider_of(Home(selection.cluster(options.name))).require_running()
+    provider = provider_of(Home(selection.cluster(options.name)))
+    provider.require_running()
+    provider.make_room()
     storespace.compact(_beside_data(options, "store compact"), Progress())
 
 

@@ -152,5 +152,9 @@ class Backend:
         """Rewrite the database to return its free pages to the file system."""
         self.commit()
         copy = self.path.with_suffix(".defrag")
-        self.copy_to(copy)
+        try:
+            self.copy_to(copy)
+        except OSError:
+            copy.unlink(missing_ok=True)  # it has probably filled the disk
+            raise
         self.replace_with(copy)

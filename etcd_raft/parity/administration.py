@@ -177,7 +177,7 @@ class Maintenance(Services):
     async def defragment(self, request: Any) -> bytes:
         started = time.monotonic()
         with self.node.storage_errors_are_fatal():
-            self.node.checkpoint()
+            self.node.checkpoint(frees_space=True)
             self.state.backend.defragment()
         self.defrag_times.observe(time.monotonic() - started)
         return b""  # as in etcd 3.5, without even a header

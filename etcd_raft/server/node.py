@@ -343,18 +343,18 @@ class Node:
             self._commit_timer.cancel()
         self._commit_delay = math.inf
 
-    def checkpoint(self) -> None:
-        """Commit the backend, then release the WAL segments and log entries that it makes redundant."""
+    def checkpoint(self, *, frees_space: bool = False) -> None:
+        """Commit the backend, then release the WAL segments and log entries that it makes redundant.
+
+        Releasing costs a sync, so it waits for enough entries, unless the purpose is to free space.
+        """
         state = self.state
         state.commit()
         self._cancel_commit()
         term = self.raft.log.term(state.applied)
         # Skipped during a background sync, as the WAL writes one frame at a time; the next checkpoint catches up.
-        if (
-            term is not None
-            and not self._syncing
-            and state.applied - self._released_index >= min(self.snapshot_count, 1000)
-        ):
+        is_due = frees_space or state.applied - self._released_index >= min(self.snapshot_count, 1000)
+        if term is not None and not self._syncing and is_due:
             self.wal.release(Snapshot(state.applied, term, self.raft.conf_state()))
             self._released_index = state.applied
         keep = self.keep_entries if len(self.raft.members()) > 1 else 100

@@ -108,7 +108,7 @@ class KV(Services):
         if request.physical:
             await wait.until_async(lambda: not self.state.store.compacting, None, 0.005)
             with self.node.storage_errors_are_fatal():
-                self.node.checkpoint()
+                self.node.checkpoint(frees_space=True)
         return self.response(result.applied)
 
 

@@ -428,6 +428,20 @@ def test_up_frees_a_full_store(owner):
     assert_recovers(owner)
 
 
+def test_why_lists_what_fills_the_disk_and_the_store_can_be_compacted_without_a_free_byte(owner):
+    fill_store(owner)
+    owner.fill_disk()
+    output = await_complaint(owner, "why -A --exit-code", LOCKS["full disk"])
+    command = re.search(r"\d+ MB  the store\n +mk8s (store compact.*)", output)
+    assert command, output
+    compacted = owner.mk8s(*command[1].split()).stdout
+    assert "compacted the store" in compacted
+    assert "not defragmented" not in compacted
+    owner.mk8s("create", "configmap", "fits")
+    owner.free_disk()
+    assert_recovers(owner)
+
+
 def test_a_store_that_is_full_of_objects_says_which_to_delete(owner):
     fill_with_secrets(owner)
     # The last Secret may have just fitted beside the history, so fill what the compaction frees.

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.componentbase.host import ballast
 from minik8s.etcd_raft.client import EtcdError
 from tests.etcd_raft.processes import ClusterProcesses, answers
 from tests.waiting import eventually_async
@@ -52,6 +53,7 @@ async def test_a_full_disk_stops_the_member_and_loses_nothing(small: Path) -> No
         member.process = None
         member.start()
         await answers(member)
+        assert ballast.path(member.folder).stat().st_blocks * 512 == ballast.SIZE  # now that there is room for it
         async with cluster.client() as client:
             for number in range(written):
                 got = await client.get(b"k%05d" % number)

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from minik8s.cluster.deadline import Deadline
     from minik8s.cluster.host.hostchecks import Finding
     from minik8s.cluster.providers.orchestration import Edits
+    from minik8s.cluster.providers.usage import Usage
     from minik8s.kubeclient import Client
 
 _T = TypeVar("_T")
@@ -373,6 +374,13 @@ class Data(Handle):
     def take_file(self, path: Path, target: Path) -> bool:
         """Move a file of ``home`` from beside the data to ``target``. Return whether there was one to fetch."""
         return False
+
+    def make_room(self) -> None:
+        """Delete the members' ballast if their disk is too full for :meth:`run_beside_data`."""
+
+    def usage_elsewhere(self) -> "Usage | None":
+        """Measure the cluster's data if they are not in ``home``. This needs no free byte."""
+        return None
 
     @abstractmethod
     def members(self) -> dict[str, Member]:

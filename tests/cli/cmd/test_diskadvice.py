@@ -35,7 +35,7 @@ def home(tmp_path, monkeypatch):
     with sharing.own_disk(user, "32m"), sharing.at_home(user):
         home = Home("default")
         home.create()
-        Spec("default").save(home)
+        Spec("default", ports={"etcd-0/client": 2379, "etcd-0/peer": 2380}).save(home)
         monkeypatch.setattr(_diskadvice, "home_of", lambda _: home)
         yield home
 
@@ -62,7 +62,11 @@ def test_a_full_disk_lists_its_uses_by_size_and_each_can_be_freed(home):
         kept = asyncio.run(sharing.store_of(home.path).pull(f"localhost:{registry.port}/app:kept"))
         asyncio.run(sharing.store_of(home.path.with_name("gone")).pull(f"localhost:{registry.port}/app:gone"))
     shutil.rmtree(home.path.with_name("gone"))
-    for name, size in {"nodes/node-1/local-volumes/pvc-1/db/file": 9, "logs/scheduler.log": 2, "etcd/db": 1}.items():
+    for name, size in {
+        "nodes/node-1/local-volumes/pvc-1/db/file": 9,
+        "logs/scheduler.log": 2,
+        "etcd/etcd-0/db": 1,
+    }.items():
         (home.path / name).parent.mkdir(parents=True, exist_ok=True)
         (home.path / name).write_bytes(bytes(size * MEGABYTE))
     fill(home)
@@ -98,13 +102,3 @@ def test_emptying_a_claim_keeps_a_disk_that_is_mounted_in_it(home):
         fill(home)
         subprocess.run(["sh", "-c", explained().details[2]], check=False)  # it cannot remove the mount point
         assert sorted(path.name for path in volume.rglob("*")) == ["archive", "kept"]
-
-
-@pytest.mark.parametrize("is_a_clone", [True, False])
-def test_under_compose_the_advice_names_dockers_disk(home, is_a_clone):
-    if is_a_clone:
-        home.spec_file.unlink()
-    else:
-        Spec("default", settings={"compose": {}}).save(home)
-    finding = explained()
-    assert (finding.advice.endswith("docker system df -v"), finding.details) == (True, ())

@@ -2,40 +2,19 @@
 
 import asyncio
 import contextlib
-import enum
 import os
-from dataclasses import dataclass
 from pathlib import Path
 
 from minik8s.cluster.operations._podowners import with_pod_owners
+from minik8s.cluster.providers.registry import provider_for
+from minik8s.cluster.providers.usage import Kind, Use
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import diskspace, du, imagecache, layerholds
 
 
-class Kind(enum.Enum):
-    VOLUME = enum.auto()
-    IMAGES = enum.auto()
-    #: Shared layers that no cluster holds.
-    UNNEEDED_LAYERS = enum.auto()
-    LOGS = enum.auto()
-    #: The emptyDir volumes and writable layers of pods.
-    PODS = enum.auto()
-    STORE = enum.auto()
-
-
-@dataclass
-class Use:
-    """Directories of one kind, and their bytes. A volume has one directory, named as it is, and a ``node``."""
-
-    kind: Kind
-    paths: list[Path]
-    node: str = ""
-    size: int = 0
-
-
 def measure(home: Home, spec: Spec) -> list[Use]:
-    """Return what takes room on the disk of the cluster's folder, the largest first. Raises OSError."""
+    """Return what takes room on the disk of the cluster's folder. Raises OSError."""
     return with_pod_owners(home, lambda: _measure(home, spec), is_rootless=spec.rootless)
 
 
@@ -48,14 +27,14 @@ def _measure(home: Home, spec: Spec) -> list[Use]:
         Use(Kind.UNNEEDED_LAYERS, _unneeded_layers()),
         Use(Kind.LOGS, [home.logs, *(node / "logs" for node in nodes)]),
         Use(Kind.PODS, [node / name for node in nodes for name in ("pods", "native")]),
-        Use(Kind.STORE, [home.path / "etcd"]),
+        Use(Kind.STORE, [member.directory for member in provider_for(home, spec).members().values()]),
     ]
     for use in uses:
         use.paths = [path for path in use.paths if os.path.isdir(path) and diskspace.is_same_disk(path, home.path)]
     sizes = asyncio.run(du.used([path.resolve() for use in uses for path in use.paths]))
     for use in uses:
         use.size = sum(sizes.get(path.resolve(), 0) for path in set(use.paths))
-    return sorted((use for use in uses if use.size), key=lambda use: -use.size)
+    return uses
 
 
 def _unneeded_layers() -> list[Path]:

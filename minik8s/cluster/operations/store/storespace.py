@@ -15,7 +15,8 @@ from minik8s.cluster.operations.store import livestore, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import diskspace
+from minik8s.componentbase import wait
+from minik8s.componentbase.host import ballast, diskspace
 from minik8s.kubeclient import ApiError, TransportError
 
 if TYPE_CHECKING:
@@ -24,6 +25,11 @@ if TYPE_CHECKING:
 _TIMEOUT = 5.0
 #: Seconds for a step that rewrites the whole database.
 _LONG_TIMEOUT = 600.0
+#: Seconds for a member that a full disk has stopped to be started again: a static pod's longest back-off, and a start.
+_RESTART_TIMEOUT = 330.0
+_POLL_SECONDS = 0.2
+#: What a defragmentation leaves free for the writes that go on meanwhile, in bytes.
+_MARGIN = 2 << 20
 #: Above this part of the quota, the store is about to be full again.
 _NEARLY_FULL = 0.9
 _QUOTA = re.compile(rb"^etcd_server_quota_backend_bytes (\S+)", re.MULTILINE)
@@ -47,7 +53,7 @@ async def is_full(home: Home) -> bool:
 def compact(home: Home, progress: Progress) -> None:
     """Drop the history of a running store, and let it accept writes again. No object changes.
 
-    Raises ClusterError if the objects alone exceed the quota, or the disk is full.
+    Raises ClusterError if the objects alone exceed the quota, or the disk is full even without the members' ballast.
     """
     provider = provider_of(home)
     if not provider.members():
@@ -55,10 +61,25 @@ def compact(home: Home, progress: Progress) -> None:
             "this machine has no store member: run this where one is, or use etcdctl on an external etcd"
         )
     provider.require_running()
-    for member in provider.members().values():
-        if diskspace.is_full(member.directory):  # the compaction's own write would stop it
-            raise ClusterError(f"compacting the store needs room, and there is {diskspace.no_space(member.directory)}")
+    directories = [member.directory for member in provider.members().values()]
+    is_short = any(diskspace.shortage(directory, 0) for directory in directories)
+    for directory in directories:
+        ballast.release(directory)
+    if full := next(filter(diskspace.is_full, directories), None):  # the compaction's own write would stop its member
+        raise ClusterError(f"compacting the store needs room, and there is {diskspace.no_space(full)}")
+    if is_short:
+        asyncio.run(_await_majority(home, progress))
     asyncio.run(_compact(home, progress))
+
+
+async def _await_majority(home: Home, progress: Progress) -> None:
+    """Wait until most members serve, since a full disk may have stopped them, or until the time is up."""
+    members = store_members(home)
+    async for _ in wait.AsyncAttempts(_RESTART_TIMEOUT, _POLL_SECONDS):
+        silent = [member for member in members if not await _answers(home, member)]
+        if 2 * len(silent) < len(members):
+            return
+        progress.update(f"waiting for {', '.join(silent)} to start again")
 
 
 async def _compact(home: Home, progress: Progress) -> None:
@@ -70,6 +91,8 @@ async def _compact(home: Home, progress: Progress) -> None:
         await _drop_history(client)
         for member in members:
             await _defragment(home, member, progress)
+        for member in sorted(store_members(home).keys() - members):
+            progress.note(f"{member} is not defragmented, since it does not answer")
         used = int((await _status(client))["dbSizeInUse"])
         quota = await _quota(client)
         usage = f"{_megabytes(used)} of its quota of {_megabytes(quota)}"
@@ -121,8 +144,8 @@ async def _defragment(home: Home, member: str, progress: Progress) -> None:
     async with livestore.client(home, member, f"{member} is not defragmented") as client:
         used = int((await _status(client))["dbSizeInUse"])
         disk = diskspace.containing(store_members(home)[member].directory)
-        if disk and disk.free < 2 * used:
-            progress.note(f"{member} is not defragmented, for lack of room for a copy ({disk})")
+        if disk and disk.free < used + _MARGIN:
+            progress.note(f"{member} is not defragmented, for lack of {_megabytes(used + _MARGIN)} for a copy ({disk})")
             return
         progress.update(f"defragmenting {member}")
         await client.json("POST", "/v3/maintenance/defragment", body={}, timeout=_LONG_TIMEOUT)

@@ -28,7 +28,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _rollout
-from minik8s.cluster.providers.compose import _files, _kubeconfig, provision, toolbox
+from minik8s.cluster.providers.compose import _disk, _files, _kubeconfig, provision, toolbox
 from minik8s.cluster.providers.compose._containers import SERVICE, STAND_IN_SUFFIX
 from minik8s.cluster.providers.compose._project import (
     OVERRIDE,
@@ -51,6 +51,7 @@ from minik8s.cluster.providers.interface import (
     Startup,
 )
 from minik8s.cluster.providers.orchestration import Edits
+from minik8s.cluster.providers.usage import Usage
 from minik8s.cluster.state import inventory, origin, selection, target
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
@@ -596,6 +597,16 @@ class ComposeProvider(Provider):
         command = ["sh", "-c", f'test -e {inner} && mv {inner} "$0"']
         target.parent.mkdir(mode=0o700, exist_ok=True)
         return toolbox.run(self.project, self.spec, command, output=target) == 0
+
+    def make_room(self) -> None:
+        if not self.is_beside_data and self.disk_problem():
+            _disk.release_ballast(self.project, self._alive("admin"), self._member_containers())
+
+    def usage_elsewhere(self) -> Usage:
+        return _disk.usage(self.project, self._alive("admin"), self._member_containers(), self.spec.node_names)
+
+    def _member_containers(self) -> list[Container]:
+        return [container for name, container in self._components().items() if name in self.spec.members]
 
     def current_image(self, progress: Progress) -> str:
         """Return the image of this code, which is built if need be; empty for a clone, whose user builds it."""

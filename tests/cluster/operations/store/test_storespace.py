@@ -1,4 +1,4 @@
-"""``store compact`` does no harm on a full disk."""
+"""``store compact`` does no harm on a full disk whose members have no ballast."""
 
 from types import SimpleNamespace
 
