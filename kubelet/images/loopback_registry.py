@@ -6,12 +6,21 @@ the host's network; otherwise anyone who can create pods could probe the host's 
 
 import asyncio
 import os
+from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Protocol, runtime_checkable
 
 from minik8s.componentbase.formats.imagereference import InvalidReference, Reference, parse
 from minik8s.componentbase.linux import netns
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
 from minik8s.kubelet.network.namespaces import entered
+
+
+@runtime_checkable
+class _Restoring(Protocol):
+    """An image service that gets an image's lost layers from other images, which may be in such a registry."""
+
+    async def restore(self, image: str, pull: Callable[[str], Awaitable[str]]) -> str: ...
 
 
 class LoopbackRegistryImages:
@@ -36,6 +45,8 @@ class LoopbackRegistryImages:
         await self._images.remove_image(image)
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
+        if isinstance(self._images, _Restoring) and (image_id := await self._images.restore(image, self.pull_image)):
+            return image_id
         reference = _parse(image)
         if reference is not None and reference.registry in self._registries:
             return await asyncio.to_thread(self._pull, image, auth)

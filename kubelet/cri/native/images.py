@@ -6,7 +6,7 @@ image store.
 """
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 
 from minik8s.kubelet.cri.native.imagestore.store import HOST_LAYER, ImageFiles, ImageStore
 from minik8s.kubelet.criapi import Image, ImageNotFound, Mount, RuntimeServiceError
@@ -57,9 +57,17 @@ class NativeImages:
                 f"image {image}: without root and without user namespaces only images {HOST_PREFIX}... can run"
             )
         try:
-            return await self._store.pull(image, auth)
+            return await self.restore(image, self._store.pull) or await self._store.pull(image, auth)
         finally:
             await self.free_replaced()
+
+    async def restore(self, image: str, pull: Callable[[str], Awaitable[str]]) -> str:
+        """Get the lost layers of a built or loaded image by pulling its bases. Return its id, or "" if it has none."""
+        bases = await self._store.lost_bases(image)
+        for base in bases:
+            await pull(base)
+        restored = self._store.image(image) if bases else None
+        return restored.id if restored else ""
 
     async def free_replaced(self) -> None:
         """Remove the images that have lost their names and that no container uses."""

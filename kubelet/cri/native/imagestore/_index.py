@@ -55,6 +55,17 @@ def _decode_index(data: bytes) -> dict[str, Entry]:
     return images
 
 
+def _note_bases(images: dict[str, Entry]) -> None:
+    """Give each built or loaded image its ``bases``: by layer, the digest of a pulled image that has or had it."""
+    sources = {layer: base for entry in images.values() for layer, base in entry.get("bases", {}).items()}
+    for entry in images.values():
+        if entry["repo_digests"] and not entry.get("pinned"):
+            sources |= dict.fromkeys(entry["diff_ids"], entry["repo_digests"][0])
+    for entry in images.values():
+        if entry.get("pinned") and (bases := {key: sources[key] for key in entry["diff_ids"] if key in sources}):
+            entry["bases"] = bases
+
+
 class ImageIndex:
     """The index of the store in ``root``, cached until another process changes it. Not thread-safe."""
 
@@ -64,6 +75,7 @@ class ImageIndex:
         self._layers = root / "layers"
         self._cached_version: tuple[int, int] | None = None  # the file's modification time and inode
         self._cached: dict[str, Entry] = {}
+        self._restorable: dict[str, Entry] = {}  # unusable until their bases are pulled again
 
     def entries(self) -> dict[str, Entry]:
         """Return the contents of ``images.json`` by image id, without unusable entries.
@@ -73,17 +85,32 @@ class ImageIndex:
         try:
             info = self._file.stat()
         except FileNotFoundError:
+            self._restorable = {}
             return {}
         if self._cached_version != (info.st_mtime_ns, info.st_ino):
             stored = statefile.load(self._file, _decode_index)
             if stored is None:
                 logger.error("%s is lost, and with it all images: %s", self._file, REMEDY.format("them"))
                 stored = {}
-            self._cached = {
-                image_id: entry for image_id, entry in stored.items() if self._is_valid_entry(image_id, entry)
-            }
+            _note_bases(stored)
+            self._restorable = {key: entry for key, entry in stored.items() if self._is_restorable(entry)}
+            others = (pair for pair in stored.items() if pair[0] not in self._restorable)
+            self._cached = {image_id: entry for image_id, entry in others if self._is_valid_entry(image_id, entry)}
             self._cached_version = (info.st_mtime_ns, info.st_ino)
         return self._cached
+
+    def all_entries(self) -> dict[str, Entry]:
+        """Like :meth:`entries`, with the images that lack only layers of their ``bases``."""
+        return self.entries() | self._restorable
+
+    def _is_restorable(self, entry: Entry) -> bool:
+        if not entry.get("bases") or not entry["repo_tags"]:
+            return False
+        try:
+            missing = {name for name in layer_names(entry) if not (self._layers / name).is_dir()}
+            return bool(missing) and missing <= set(map(layer_name, entry["bases"]))
+        except InvalidImage:
+            return False
 
     def _is_valid_entry(self, image_id: str, entry: Entry) -> bool:
         """Return whether an index entry is usable: its digests are valid and its layers exist."""
@@ -99,9 +126,9 @@ class ImageIndex:
             logger.error("%s of image %s is missing: %s", missing[0], entry["repo_tags"][0], REMEDY.format("it"))
         return not missing
 
-    def find(self, name: str) -> str | None:
+    def find(self, name: str, *, among: dict[str, Entry] | None = None) -> str | None:
         """Return an image's id, given its id or any form of its name; None if it is not stored."""
-        images = self.entries()
+        images = self.entries() if among is None else among
         if name in images:
             return name
         try:
@@ -122,7 +149,7 @@ class ImageIndex:
         lock = open_lock(self._root / "lock")
         try:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            images = {image_id: dict(entry) for image_id, entry in self.entries().items()}
+            images = {image_id: dict(entry) for image_id, entry in self.all_entries().items()}
             yield images
             statefile.save(self._file, orjson.dumps(images))
         finally:

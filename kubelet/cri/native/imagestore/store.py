@@ -189,6 +189,19 @@ class ImageStore:
     async def _is_complete(self, entry: Entry) -> bool:
         return all([await self._layers.is_whole(name) for name in layer_names(entry)])
 
+    async def lost_bases(self, name: str) -> list[str]:
+        """Return the pulled images, by digest, that have all the layers which a built or loaded image has lost.
+
+        The list is empty if it has lost none, or one that no such image has.
+        """
+        entries = self._index.all_entries()
+        entry = entries.get(self._index.find(name, among=entries) or "")
+        if entry is None:
+            return []
+        bases = {layer_name(diff_id): base for diff_id, base in entry.get("bases", {}).items()}
+        lost = {layer for layer in layer_names(entry) if bases and not await self._layers.is_whole(layer)}
+        return sorted({bases[layer] for layer in lost}) if lost <= bases.keys() else []
+
     def loss(self) -> str:
         """Return a message with the remedy if running containers have lost layers, else an empty string."""
         is_lost = any(self._has_lost_layer(container) for container in self._containers())
@@ -423,7 +436,7 @@ class ImageStore:
     def remove(self, name: str) -> None:
         """Remove an image name, or all names if given an id, and delete the layers that no image or container needs."""
         with self._index.editing() as images:
-            image_id = self._index.find(name)
+            image_id = self._index.find(name, among=images)
             if image_id is None:
                 return
             entry = images[image_id]
