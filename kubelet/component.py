@@ -590,6 +590,10 @@ async def run(options: Options, world: World = MACHINE) -> int:
     )
     if options.runtime_endpoint.startswith("native"):
         images = loopback_registry.around(images, options.machine_registries)
+    elif not _containerized.is_enabled():  # a container does not see the machine's files
+        from minik8s.kubelet.images.hostfollower import HostFollower
+
+        images = HostFollower(images, options.runtime_endpoint)
     async with Client(config, user_agent=f"kubelet/{BUILD}", http2=True) as client:
         is_root = has_root() or _containerized.is_enabled()
         may_mount = is_root or netns.can_configure()  # a rootless cluster may, in its user namespace

@@ -6,13 +6,15 @@ Each success is a line on standard output, and each failure a line on standard e
 
 import argparse
 import asyncio
+import contextlib
 import dataclasses
+import itertools
 import os
 import posixpath
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -21,10 +23,10 @@ import orjson
 from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.componentbase.host import diskspace, statefile
 from minik8s.kubelet.cri import is_docker, privileges
-from minik8s.kubelet.cri._build import baselayers, dockerignore
+from minik8s.kubelet.cri._build import baselayers, dockerignore, thinarchives
 from minik8s.kubelet.cri.native.images import HOST_PREFIX, NativeImages, RuntimeMode
-from minik8s.kubelet.cri.native.imagestore.archive import checked_names, layers_of, opened
-from minik8s.kubelet.cri.native.imagestore.manifest import Blob, InvalidImage, LayerTooLarge
+from minik8s.kubelet.cri.native.imagestore.archive import Archive, checked_names, opened
+from minik8s.kubelet.cri.native.imagestore.manifest import InvalidImage, LayerTooLarge
 from minik8s.kubelet.cri.native.imagestore.registry import choose
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
@@ -114,9 +116,7 @@ class _NativeBackend:
 
     async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
         """Take the layers from the archives that are kept for other machines, or else from the image's registry."""
-        kept = [file for file in self._archives.glob("[0-9a-f]*") if file.stat().st_size]
-        kept.sort(key=lambda file: file.stat().st_mtime, reverse=True)
-        files = await baselayers.from_archives(kept, diff_ids, scratch)
+        files = await baselayers.from_archives(thinarchives.kept(self._archives), diff_ids, scratch)
         missing = set(diff_ids) - files.keys()
         if missing and image.repo_digests and not image.pinned:
             files |= await baselayers.from_registry(parse(image.repo_digests[0]), missing, scratch)
@@ -271,6 +271,9 @@ async def _report(images: ImageBackend, options: argparse.Namespace, name: str, 
 
 
 async def _load(images: ImageBackend, options: argparse.Namespace) -> None:
+    if options.complete:
+        await _complete(images, options)
+        options.archive = options.complete
     for name in await images.load(options.archive, options.tag, on_host=options.on_host):
         if name.startswith(hostimage.MARKER):
             continue
@@ -303,6 +306,7 @@ async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
         if options.output:
             return
         options.tag = ""
+        options.complete = ""
         options.on_host = on_host
         try:
             await _load(images, options)
@@ -382,9 +386,17 @@ async def _adopt(images: ImageBackend, options: argparse.Namespace) -> None:
 
 
 async def _held(images: ImageBackend, options: argparse.Namespace) -> None:
-    """Print those of these layers that the native store has."""
-    assert isinstance(images, _NativeBackend)
-    print(*await images.store.held_layers(options.diff_ids), sep="\n")
+    """Print those of an image's layers, which are given lowest first, that its archive may omit."""
+    held: set[str] = set()
+    if isinstance(images, _NativeBackend):
+        held.update(await images.store.held_layers(options.diff_ids))
+    elif await images.takes_omitted_layers():  # an engine has a layer only on top of the same lower ones
+        for name in options.like:
+            if image := await images.service.image_status(name):
+                pairs = zip(options.diff_ids, (await images.base(image)).diff_ids, strict=False)
+                shared = len(list(itertools.takewhile(lambda pair: pair[0] == pair[1], pairs)))
+                held |= set(options.diff_ids[:shared]) - set(options.diff_ids[shared:])
+    print(*held, sep="\n")
 
 
 async def _descriptors(images: ImageBackend, options: argparse.Namespace) -> None:
@@ -398,14 +410,54 @@ async def _descriptors(images: ImageBackend, options: argparse.Namespace) -> Non
 
 
 async def _thin(images: ImageBackend, options: argparse.Namespace) -> None:
-    """Copy an archive without the layers that the native store has. If it has none of them, write nothing."""
-    assert isinstance(images, _NativeBackend)
-    with images.store.scratch() as (scratch, reserve), opened(options.archive, scratch, reserve) as archive:
-        layers: dict[str, Blob] = {}
-        for image in archive.images:
-            layers |= await layers_of(archive, image.digest, scratch)
-        if held := await images.store.held_layers(layers):
+    """Copy an archive without the layers that the native store has, or else the kept archives. If none, do nothing."""
+    with _opened_in(options.archive, Path(options.output).parent) as (archive, scratch):
+        layers = await thinarchives.layers(archive, scratch)
+        if isinstance(images, _NativeBackend):
+            held = set(await images.store.held_layers(layers))
+        else:
+            held = layers.keys() & await thinarchives.layers_in(thinarchives.kept(Path(options.kept)), scratch)
+        if held:
             archive.write_without([layers[diff_id] for diff_id in held], options.output)
+
+
+@contextlib.contextmanager
+def _opened_in(path: str, parent: Path) -> Iterator[tuple[Archive, Path]]:
+    """Yield an archive, and a temporary directory in ``parent``."""
+    with tempfile.TemporaryDirectory(dir=parent, prefix=".image.") as name, opened(path, Path(name), 0) as archive:
+        yield archive, Path(tempfile.mkdtemp(dir=name))  # apart from the archive's own copy
+
+
+async def _complete(images: ImageBackend, options: argparse.Namespace) -> None:
+    """Write a thin archive whole to ``--complete``, with layers of the archives beside that, or of the engine."""
+
+    async def find(wanted: set[str]) -> dict[str, Path]:
+        files = await baselayers.from_archives(thinarchives.kept(Path(options.complete).parent), wanted, scratch)
+        for image in [] if isinstance(images, _NativeBackend) else await images.service.list_images():
+            if (missing := wanted - files.keys()) and (has := missing & {*(await images.base(image)).diff_ids}):
+                files |= await images.export(image, sorted(has), scratch)
+        return files
+
+    with _opened_in(options.archive, Path(options.complete).parents[1]) as (archive, scratch):
+        await thinarchives.complete(archive, find, scratch, options.complete)
+
+
+async def _rebase(images: ImageBackend, options: argparse.Namespace) -> None:
+    """Load an image that is built on the host image again, unless it has the machine's present files."""
+    image = await images.service.image_status(options.name)
+    if image is None:
+        raise RuntimeServiceError(f"there is no image {options.name}")
+    base = await images.base(image)
+    if not base.on_host or hostimage.is_current(base):
+        return
+    with tempfile.TemporaryDirectory(prefix="mk8s-image.") as scratch:
+        files = await images.export(image, base.diff_ids[1:], Path(scratch))
+        if files.keys() != set(base.diff_ids[1:]):
+            raise RuntimeServiceError(f"the runtime does not export all layers of {options.name}")
+        with open(f"{scratch}/image.tar", "wb") as archive:
+            hostimage.rebase(dataclasses.replace(base, files=files), image.repo_tags, archive)
+        if await images.service.image_status(options.name) == image:  # or a build has just replaced it
+            await images.load(archive.name, "", on_host=True)
 
 
 async def _pull(images: ImageBackend, options: argparse.Namespace) -> None:
@@ -428,12 +480,13 @@ async def _rm(images: ImageBackend, options: argparse.Namespace) -> None:
         # The native runtime reports no status for an image that it cannot run.
         is_stored = isinstance(images, _NativeBackend) and images.store.image(name)
         image = is_stored or await images.service.image_status(name)
-        if image is None:
+        has_lost_base = isinstance(images, _NativeBackend) and await images.store.lost_bases(name)
+        if image is None and not has_lost_base:
             raise RuntimeServiceError(f"there is no image {name}")
         await images.service.remove_image(name)
         print(f"removed {name}", flush=True)
-        is_id = image.id.removeprefix("sha256:").startswith(name.removeprefix("sha256:"))
-        _record(options, list(image.repo_tags) if is_id else [name])
+        is_id = image and image.id.removeprefix("sha256:").startswith(name.removeprefix("sha256:"))
+        _record(options, list(image.repo_tags) if image and is_id else [name])
 
 
 async def _ls(images: ImageBackend, options: argparse.Namespace) -> None:
@@ -470,6 +523,7 @@ def main(argv: list[str] | None = None) -> int:
     load.add_argument("archive", help="a file, an OCI layout's folder, or /dev/stdin")
     load.add_argument("--tag", default="", help="name of the image, when the archive has none or another")
     load.add_argument("--on-host", action="store_true", help=f"the archive is from build --from {HOST} --output")
+    load.add_argument("--complete", default="", help="first write the archive to this file, with the layers it omits")
     build = commands.add_parser("build")
     build.add_argument("folder", help="what becomes the image's root")
     build.add_argument("--tag", required=True, help="its name")
@@ -485,18 +539,22 @@ def main(argv: list[str] | None = None) -> int:
     adopt.add_argument("name")
     adopt.add_argument("--id", default="", help="the id that the image must have")
     adopt.add_argument("--replaces", default="", help="the id of the image that had the name before")
-    commands.add_parser("held", help=_held.__doc__).add_argument("diff_ids", nargs="*")
+    held = commands.add_parser("held", help=_held.__doc__)
+    held.add_argument("diff_ids", nargs="*")
+    held.add_argument("--like", action="append", default=[], help="an image of an engine that may have them")
+    commands.add_parser("rebase", help=_rebase.__doc__).add_argument("name")
     commands.add_parser("descriptors", help=_descriptors.__doc__).add_argument("names", nargs="*")
     thin = commands.add_parser("thin", help=_thin.__doc__)
     thin.add_argument("archive")
     thin.add_argument("--output", required=True)
+    thin.add_argument("--kept", help="with --engine, the folder of the archives that are kept for other machines")
     for name in ("pull", "rm"):
         commands.add_parser(name).add_argument("names", nargs="+")
     commands.add_parser("ls")
     options = parser.parse_args(argv)
     handlers: dict[str, Callable[[ImageBackend, argparse.Namespace], Coroutine[Any, Any, None]]]
     handlers = {"load": _load, "build": _build, "pull": _pull, "rm": _rm, "ls": _ls}
-    handlers |= {"adopt": _adopt, "held": _held, "descriptors": _descriptors, "thin": _thin}
+    handlers |= {"adopt": _adopt, "held": _held, "descriptors": _descriptors, "thin": _thin, "rebase": _rebase}
 
     async def run() -> None:
         images = _select_backend(options)

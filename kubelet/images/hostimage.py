@@ -7,6 +7,7 @@ that tells the adapter to do the same. A tag is used rather than a label because
 any label.
 """
 
+import contextlib
 import dataclasses
 import hashlib
 import io
@@ -59,9 +60,27 @@ def not_in_a_registry(name: str) -> ImageNotFound:
 
 def write(target: IO[bytes]) -> None:
     """Write ``mk8s.local/host`` as a Docker archive. The image id changes only when the machine's files do."""
-    machine = os.uname().machine
-    config = {"architecture": host.ARCHITECTURES.get(machine, machine), "os": "linux", "config": {"Cmd": ["/bin/sh"]}}
-    _write_archive(target, [NAME], config, [_host_layer()])
+    layer = _host_layer()
+    _write_archive(target, [NAME], {"Cmd": ["/bin/sh"]}, [_diff_id(layer)], {_diff_id(layer): io.BytesIO(layer)})
+
+
+def is_current(base: folder.Base) -> bool:
+    """Return whether an image of :func:`build` has the machine's present files."""
+    return base.diff_ids[0] == _diff_id(_host_layer())
+
+
+def rebase(base: folder.Base, tags: list[str], target: IO[bytes]) -> None:
+    """Write an image of :func:`build` on the machine's present files. ``base`` has the files of its other layers."""
+    layer = _host_layer()
+    with contextlib.ExitStack() as stack:
+        layers: dict[str, IO[bytes]] = {_diff_id(layer): io.BytesIO(layer)}
+        layers |= {diff_id: stack.enter_context(file.open("rb")) for diff_id, file in base.files.items()}
+        settings = {key: value for key, value in base.config.items() if value}  # Docker reports every field
+        _write_archive(target, tags, settings, [_diff_id(layer), *base.diff_ids[1:]], layers)
+
+
+def _diff_id(layer: bytes) -> str:
+    return "sha256:" + hashlib.sha256(layer).hexdigest()
 
 
 def build(
@@ -78,10 +97,10 @@ def build(
     destination = _resolve(posixpath.join("/", destination.lstrip("/")))
     with tempfile.NamedTemporaryFile() as host_layer:
         if base is None:
-            data = _host_layer().read()
+            data = _host_layer()
             host_layer.write(data)
             host_layer.flush()
-            diff_id = "sha256:" + hashlib.sha256(data).hexdigest()
+            diff_id = _diff_id(data)
             base = folder.Base({}, [diff_id], {diff_id: Path(host_layer.name)})
         shadowing = set(_shadowing(source, destination, host.programs()))
         if paths is not None:
@@ -110,7 +129,7 @@ def _shadowing(source: Path, destination: str, programs: list[str]) -> Iterator[
             yield path
 
 
-def _host_layer() -> IO[bytes]:
+def _host_layer() -> bytes:
     """Return the host image's generated files as an uncompressed tar."""
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w", format=tarfile.PAX_FORMAT) as archive:
@@ -124,22 +143,20 @@ def _host_layer() -> IO[bytes]:
             elif entry.data is None:
                 info.type = tarfile.DIRTYPE
             archive.addfile(info, io.BytesIO(entry.data or b""))
-    layer.seek(0)
-    return layer
+    return layer.getvalue()
 
 
-def _write_archive(target: IO[bytes], tags: list[str], config: dict[str, Any], layers: list[IO[bytes]]) -> None:
-    """Write an image with these ``layers``, lowest first, in Docker's archive format."""
-    files = {}
-    for layer in layers:
-        digest = hashlib.sha256()
-        while data := layer.read(1 << 20):
-            digest.update(data)
-        files[f"{digest.hexdigest()}.tar"] = layer
-    rootfs = {"type": "layers", "diff_ids": [f"sha256:{name.removesuffix('.tar')}" for name in files]}
-    config_bytes = orjson.dumps(config | {"rootfs": rootfs})
+def _write_archive(
+    target: IO[bytes], tags: list[str], settings: dict[str, Any], diff_ids: list[str], layers: dict[str, IO[bytes]]
+) -> None:
+    """Write an image in Docker's archive format. ``diff_ids`` are its layers, lowest first, and keys of ``layers``."""
+    entries = {diff_id: f"{diff_id.removeprefix('sha256:')}.tar" for diff_id in diff_ids}
+    files = {entry: layers[diff_id] for diff_id, entry in entries.items()}
+    machine = os.uname().machine
+    config = {"architecture": host.ARCHITECTURES.get(machine, machine), "os": "linux", "config": settings}
+    config_bytes = orjson.dumps(config | {"rootfs": {"type": "layers", "diff_ids": diff_ids}})
     config_name = f"{hashlib.sha256(config_bytes).hexdigest()}.json"
-    manifest = orjson.dumps([{"Config": config_name, "RepoTags": tags, "Layers": list(files)}])
+    manifest = orjson.dumps([{"Config": config_name, "RepoTags": tags, "Layers": [*map(entries.get, diff_ids)]}])
     files |= {config_name: io.BytesIO(config_bytes), "manifest.json": io.BytesIO(manifest)}
     with tarfile.open(fileobj=target, mode="w") as archive:
         for name, file in files.items():

@@ -2,7 +2,8 @@
 
 Like ``exec``, it needs access to this node's ``proxy`` subresource, which no node's credential has. A loaded archive
 leaves the file ``archives/ID`` in the image store. That is empty, or with ``keep=true`` a copy to pass on.
-A GET with the archive's ``size`` fails if it would not fit.
+A GET with the archive's ``size`` fails if it would not fit. An archive that is sent to ``ID.thin`` omits layers, which
+are added here. An earlier release refuses that name, where it would ignore a parameter and keep the archive thin.
 """
 
 import asyncio
@@ -22,6 +23,7 @@ from minik8s.kubelet.options import Options
 from minik8s.kubelet.server.lookup import RequestError
 
 _ID = re.compile(r"[0-9a-f]{1,64}")
+_THIN = ".thin"
 #: Seconds without data after which a sender counts as dead.
 _IDLE_TIMEOUT = 60.0
 
@@ -35,7 +37,8 @@ class ArchiveLoader:
         self._loading: list[str] = []
 
     async def answer(self, request: Request) -> Response:
-        archive = request.path_params["id"]
+        archive = request.path_params["id"].removesuffix(_THIN)
+        is_thin = request.path_params["id"].endswith(_THIN)
         if not _ID.fullmatch(archive):
             raise RequestError(400, "an archive's ID is hexadecimal")
         file = Path(default_store(self._options.root_dir), "archives", archive)
@@ -53,7 +56,10 @@ class ArchiveLoader:
             async with self._turn:
                 file.parent.mkdir(parents=True, exist_ok=True)
                 with statefile.writing(file) as copy:
-                    output = await self._load(request, copy if keep else None)
+                    flags = [f"--complete={copy.name}"] if is_thin else []
+                    output = await self._load(request, flags, copy if keep and not is_thin else None)
+                    if not keep:
+                        copy.truncate(0)
                     await asyncio.to_thread(system.sync, copy.fileno())  # so that the last sync does not block
         except (ClientDisconnect, TimeoutError):
             raise RequestError(400, "the archive is incomplete") from None
@@ -63,10 +69,11 @@ class ArchiveLoader:
             self._loading.remove(archive)
         return PlainTextResponse(output)
 
-    async def _load(self, request: Request, copy: BinaryIO | None) -> bytes:
+    async def _load(self, request: Request, flags: list[str], copy: BinaryIO | None) -> bytes:
         """Pipe the body into a process of its own, so that unpacking costs the kubelet neither time nor memory."""
         pipe = asyncio.subprocess.PIPE
-        process = await asyncio.create_subprocess_exec(*self._command(request), stdin=pipe, stdout=pipe, stderr=pipe)
+        command = [*self._command(request), *flags, "/dev/stdin"]
+        process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe, stderr=pipe)
         assert process.stdin is not None
         chunks = request.stream()
         try:
@@ -97,4 +104,4 @@ class ArchiveLoader:
             if not is_native:
                 raise RequestError(400, "this node's runtime needs an image on mk8s.local/host to be built there")
             arguments.append("--on-host")
-        return [sys.executable, "-P", "-m", "minik8s.kubelet.cri.imagecommand", *arguments, "/dev/stdin"]
+        return [sys.executable, "-P", "-m", "minik8s.kubelet.cri.imagecommand", *arguments]

@@ -11,7 +11,7 @@ import logging
 import os
 import re
 import time
-from collections.abc import AsyncIterator, Collection, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlencode, urlsplit
@@ -35,6 +35,8 @@ _CHUNK_BYTES = 1 << 20
 #: Seconds for one node to take and unpack an image.
 _TIMEOUT = 1800.0
 _STATUS_TIMEOUT = 10.0
+#: Seconds for which the command that has listed an archive is expected to send it.
+_ARRIVAL_SECONDS = 120.0
 #: Seconds until a failed copy is tried again. They double with each failure.
 _FIRST_RETRY = 5.0
 _LAST_RETRY = 600.0
@@ -102,13 +104,17 @@ async def replace(client: Client, names: Collection[str], new: Archive | None = 
     return outdated
 
 
-async def prune(client: Client, home: Home) -> list[Archive]:
-    """Delete this machine's copies of the archives that are no longer listed. Return the archives that it has."""
+async def prune(client: Client, home: Home, *, is_awaited: Callable[[str], bool] = lambda _: False) -> list[Archive]:
+    """Delete this machine's copies of the archives that are no longer listed. Return the archives that it has.
+
+    Nothing is deleted while an archive that this machine lacks ``is_awaited``, since it may come without its layers.
+    """
     files = list(folder(home).glob("*"))  # before the list, since an archive is listed before its file is written
     if not files:
         return []
     archives = {archive.id: archive for archive in await listed(client)}
-    for file in files:
+    is_waiting = any(map(is_awaited, archives.keys() - {file.name for file in files}))
+    for file in () if is_waiting else files:
         if file.name.lstrip(".").partition(".")[0] not in archives:  # a partial file is .ID.PID
             file.unlink(missing_ok=True)
     return [archives[file.name] for file in files if file.name in archives and file.stat().st_size]
@@ -142,8 +148,11 @@ async def keepers(client: Client) -> set[str]:
     return {node for plane in await controlplanes.listed(client) for node in plane.nodes}
 
 
-async def send(client: Client, node: str, archive: Archive, file: Path, *, keep: bool) -> None:
-    """Have a node load the archive in ``file``. Raises ClusterError."""
+async def send(client: Client, node: str, archive: Archive, file: Path, *, keep: bool, whole_size: int = 0) -> None:
+    """Have a node load the archive in ``file``. Raises ClusterError.
+
+    With ``whole_size``, the archive omits layers, and the node completes it to that size.
+    """
 
     async def chunks() -> AsyncIterator[bytes]:
         while chunk := stream.read(_CHUNK_BYTES):
@@ -152,10 +161,10 @@ async def send(client: Client, node: str, archive: Archive, file: Path, *, keep:
     server = urlsplit(client.config.server)
     location = httpstream.Location(server.hostname or "", server.port or 443, client.config.ssl_context())
     size = file.stat().st_size
-    url = _url(node, archive, keep=keep)
+    url = _url(node, archive, keep=keep, suffix=".thin" if whole_size else "")
     headers = [("Host", location.authority), ("Content-Length", str(size))]
     try:
-        await client.request("GET", f"{url}&size={size}", timeout=_STATUS_TIMEOUT)  # fails if it does not fit
+        await client.request("GET", f"{url}&size={2 * whole_size or size}", timeout=_STATUS_TIMEOUT)  # if it fits
         with file.open("rb") as stream:
             async with asyncio.timeout(_TIMEOUT):
                 response = await httpstream.send(location, "POST", url, headers, chunks())
@@ -166,9 +175,9 @@ async def send(client: Client, node: str, archive: Archive, file: Path, *, keep:
         raise ClusterError(f"{response.status} {body.decode(errors='replace').strip()!r}")
 
 
-def _url(node: str, archive: Archive, *, keep: bool) -> str:
+def _url(node: str, archive: Archive, *, keep: bool, suffix: str = "") -> str:
     query = urlencode({"tag": archive.tag, "onHost": str(archive.on_host).lower(), "keep": str(keep).lower()})
-    return f"/api/v1/nodes/{node}/proxy/images/{archive.id}?{query}"
+    return f"/api/v1/nodes/{node}/proxy/images/{archive.id}{suffix}?{query}"
 
 
 class Distributor:
@@ -183,9 +192,14 @@ class Distributor:
         #: For each copy that failed, the last delay and the time of the next try.
         self._retries: dict[tuple[str, str, bool], tuple[float, float]] = {}
         self._expiry_due = 0.0
+        #: When this machine was first seen to lack each listed archive.
+        self._lacked_since: dict[str, float] = {}
+
+    def _is_awaited(self, archive: str) -> bool:
+        return time.monotonic() - self._lacked_since.setdefault(archive, time.monotonic()) < _ARRIVAL_SECONDS
 
     async def sync(self, spec: Spec) -> None:
-        archives = await prune(self._client, self._home)
+        archives = await prune(self._client, self._home, is_awaited=self._is_awaited)
         if not archives:
             return
         if time.monotonic() >= self._expiry_due:

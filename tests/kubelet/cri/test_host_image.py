@@ -12,7 +12,10 @@ from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.cri.remote.images import RemoteImages
 from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
+from minik8s.kubelet.images.hostfollower import HostFollower
 from tests.kubelet.cri.conftest import BUSYBOX, IMAGE, RUNTIMES
+from tests.kubelet.images.archives import docker_files, packed
+from tests.kubelet.images.registry_server import build, tar_of
 
 pytestmark = [
     pytest.mark.root,
@@ -70,6 +73,51 @@ async def test_a_new_container_of_the_host_image_has_the_machines_present_files(
     monkeypatch.setitem(host._FILES, "etc/mk8s-new", "installed")
     monkeypatch.setattr(host, "fingerprint", lambda: "changed")
     assert await node.output(sandbox, "cat /etc/mk8s-new", image=IMAGE) == "installed"
+
+
+@pytest.mark.long
+async def test_an_image_that_is_built_on_the_host_image_follows_the_machine(node, tmp_path, monkeypatch):
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/file").write_text("own")
+    name = f"tests.example/following:{os.getpid()}"
+    flags = [f"--tag={name}", f"--from={IMAGE}", "--to=/usr/local/app", "--env=SETTING=kept"]
+    with monkeypatch.context() as earlier:
+        earlier.setitem(host._FILES, "etc/mk8s-old", "removed since")
+        assert await asyncio.to_thread(images, [node.engine.place, "build", str(tmp_path / "app"), *flags]) == 0
+    try:
+        old = await node.images.image_status(name)
+        follower = HostFollower(node.images, node.engine.place.removeprefix("--engine="))
+        new = await follower.image_status(name)
+        assert new.id != old.id
+        script = "cat /etc/mk8s-old /usr/local/app/file 2>&-; echo $SETTING"
+        assert await node.output(await node.sandbox(), script, image=name) == "ownkept"
+        assert await asyncio.to_thread(images, [node.engine.place, "rebase", name]) == 0
+        assert await follower.image_status(name) == new
+    finally:
+        await node.images.remove_image(name)
+
+
+async def test_an_engine_completes_a_thin_archive_with_its_own_layers(node, tmp_path):
+    name = f"tests.example/thin:{os.getpid()}"
+    base = tar_of(("base", name.encode()))
+    old, new = (build([base, tar_of(("f", text))], compress=False) for text in (b"old", b"new"))
+    (tmp_path / "archives").mkdir()
+    (tmp_path / "archives/ab").write_bytes(packed(docker_files((old, [name]))))
+    (tmp_path / "new").write_bytes(packed(docker_files((new, [name]))))
+
+    async def run(*arguments):
+        assert await asyncio.to_thread(images, [node.engine.place, *arguments]) == 0
+
+    await run("load", f"{tmp_path}/archives/ab")
+    try:
+        old_id = (await node.images.image_status(name)).id
+        await run("thin", f"{tmp_path}/new", f"--output={tmp_path}/thin", f"--kept={tmp_path}/archives")
+        assert base not in (tmp_path / "thin").read_bytes()
+        (tmp_path / "archives/ab").unlink()
+        await run("load", f"--complete={tmp_path}/archives/cd", f"{tmp_path}/thin")
+        assert (await node.images.image_status(name)).id != old_id
+    finally:
+        await node.images.remove_image(name)
 
 
 @pytest.mark.parametrize("base", [IMAGE, BUSYBOX], ids=["host", "busybox"])

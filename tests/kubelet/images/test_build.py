@@ -1,13 +1,17 @@
 """``mk8s image build`` without a builder: bases, ``.dockerignore``, and archives for other machines."""
 
 import asyncio
+import os
 import shutil
 import tarfile
 
 import pytest
 
 from minik8s.kubelet.cri.imagecommand import main
+from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
+from minik8s.kubelet.cri.native.imagestore import cachecommand
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from tests.kubelet.images import sharing
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 
 pytestmark = pytest.mark.root
@@ -42,6 +46,24 @@ async def test_a_build_pulls_its_base_and_inherits_the_settings(tmp_path, app, b
     assert (files.working_dir, files.user) == ("/w", "7")
     assert await image(tmp_path / "store", "build", app, "--tag=app:2", "--from=app:1", "--entrypoint=new") == 0
     assert (store.files("app:2").entrypoint, store.files("app:2").cmd) == (["new"], [])
+
+
+async def test_a_copy_that_nothing_knew_of_gets_the_base_of_a_built_image_again(tmp_path, app, base):
+    name = base.replace("/base:", "/app:")  # which the registry lacks
+    with sharing.at_home(tmp_path):
+        original, copy = (tmp_path / folder / "nodes/.images" for folder in (".mk8s/default", "elsewhere/default"))
+        assert await image(original, "build", app, f"--tag={name}", f"--from={base}") == 0
+        assert await image(original, "build", app, "--tag=unwanted:1", f"--from={base}", "--to=/other") == 0
+        assert await image(original, "rm", base) == 0
+        shutil.copytree(original, copy, symlinks=True)
+        shutil.rmtree(tmp_path / ".mk8s")
+        cachecommand._run("prune")
+        assert await image(copy, "rm", "unwanted:1") == 0  # which rewrites the index, and sweeps the layers
+        store = ImageStore(str(copy))
+        assert not await store.prepare(name)
+        assert await NativeImages(store, RuntimeMode()).pull_image(name) == store.image(name).id
+        assert [os.listdir(store.layers / layer) for layer in store.files(name).lower] == [["main.py"], ["base"]]
+        assert store.image("unwanted:1") is None
 
 
 async def test_edits_leave_no_layers_behind(tmp_path, app, base):

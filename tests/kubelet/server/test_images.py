@@ -1,5 +1,6 @@
 """How a kubelet takes an image archive from a control plane."""
 
+import tarfile
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -12,11 +13,12 @@ from minik8s.cluster.state.home import Home
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.server._images import ArchiveLoader
 from minik8s.kubelet.server.lookup import RequestError
-from tests.kubelet.images.archives import docker_files, packed
+from tests.kubelet.images.archives import FULL, docker_files, layout, packed
 from tests.kubelet.images.registry_server import build, tar_of
 
 pytestmark = pytest.mark.root
 
+NAME = {FULL: "docker.io/library/shop:1"}
 ARCHIVE = packed(docker_files((build([tar_of(("f", b"x"))]), ["shop:1"])))
 
 
@@ -55,6 +57,22 @@ async def test_only_a_node_that_is_to_keep_an_archive_has_a_copy(loader: Archive
     await ask(loader, "keep=true", ARCHIVE)
     assert copy.read_bytes() == ARCHIVE
     assert await ask(loader, "keep=true") == "loaded"
+
+
+@pytest.mark.parametrize("write", [lambda image: docker_files((image, ["shop:1"])), lambda image: layout(image, NAME)])
+async def test_a_thin_archive_is_completed_from_those_that_are_kept(loader: ArchiveLoader, home: Home, write) -> None:
+    base = tar_of(("base", b"x"))
+    old, new = (build([base, tar_of(("f", text))]) for text in (b"old", b"new"))
+    whole = write(new)
+    thin = packed({name: data for name, data in whole.items() if data != new.blobs[new.layer_digests[0]]})
+    with pytest.raises(RequestError, match="cannot supply"):
+        await ask(loader, "keep=true", thin, "ab.thin")
+    await ask(loader, "keep=true", packed(write(old)))
+    (sharedimages.folder(home) / "ab").rename(sharedimages.folder(home) / "cd")
+    await ask(loader, "keep=true", thin, "ab.thin")
+    with tarfile.open(sharedimages.folder(home) / "ab") as kept:
+        assert {entry.name: kept.extractfile(entry).read() for entry in kept} == whole
+    assert ImageStore(str(sharedimages.folder(home).parent)).image("shop:1").id == new.config_digest
 
 
 async def test_an_archive_that_would_fill_the_disk_is_refused_before_it_is_sent(loader: ArchiveLoader) -> None:

@@ -14,7 +14,7 @@ import stat
 import tarfile
 import tempfile
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -110,28 +110,39 @@ class Tar:
 
     def _resolve(self, name: str) -> str:
         """Return the regular file that a name leads to, or an empty string."""
+        end = self._follow(name)
+        return end if end in self._ranges else ""
+
+    def _follow(self, name: str) -> str:
         name = posixpath.normpath(name)
         for _ in range(_MAX_LINKS):
-            if name in self._ranges:
-                return name
-            name = self._links.get(name, "")
-        return ""
+            if name not in self._ranges:
+                name = self._links.get(name, name)
+        return name
 
-    def write_without(self, names: Iterable[str], target: str) -> None:
-        """Write a tar of the files and links, without the files that these names lead to."""
-        omitted = {self._resolve(name) for name in names}
+    def write_changed(self, changes: Mapping[str, Path | None], target: str) -> None:
+        """Write a tar of the files and links. What a name in ``changes`` leads to gets that content, or is omitted."""
+        changed = {self._follow(name): file for name, file in changes.items()}
         with open(self._path, "rb") as source, tarfile.open(target, "w") as copy:
             for name, (offset, size) in self._ranges.items():
-                if name not in omitted:
-                    entry = tarfile.TarInfo(name)
-                    entry.size = size
+                if name not in changed:
                     source.seek(offset)
-                    copy.addfile(entry, source)
+                    copy.addfile(_file_entry(name, size), source)
+            for name, file in changed.items():
+                if file:
+                    with file.open("rb") as content:
+                        copy.addfile(_file_entry(name, file.stat().st_size), content)
             for name, destination in self._links.items():
                 entry = tarfile.TarInfo(name)
-                entry.type = tarfile.LNKTYPE
-                entry.linkname = destination
+                entry.type = tarfile.SYMTYPE  # containerd follows no hard link
+                entry.linkname = posixpath.relpath(f"/{destination}", posixpath.dirname(f"/{name}"))
                 copy.addfile(entry)
+
+
+def _file_entry(name: str, size: int) -> tarfile.TarInfo:
+    entry = tarfile.TarInfo(name)
+    entry.size = size
+    return entry
 
 
 class ArchivedImage(NamedTuple):
@@ -191,7 +202,7 @@ class Archive:
 
     async def blob(self, blob: Blob, file: Path) -> None:
         """Copy a blob to ``file``, verifying its size and, where the format has one, its digest."""
-        location = self._location(blob)
+        location = self._location(blob.digest)
         opened_file = self._files.open(location.name)
         if opened_file is None:
             raise InvalidImage(f"the archive lacks {blob.digest}")
@@ -208,7 +219,7 @@ class Archive:
 
     def omits(self, blob: Blob) -> bool:
         """Return whether the archive leaves a blob out, as it may a layer that the store has."""
-        opened_file = self._files.open(self._location(blob).name)
+        opened_file = self._files.open(self._location(blob.digest).name)
         if opened_file is not None:
             os.close(opened_file[0])
         return opened_file is None
@@ -216,12 +227,17 @@ class Archive:
     def write_without(self, blobs: Iterable[Blob], target: str) -> None:
         """Write a copy of this archive, which must be a tar, that omits these blobs."""
         assert isinstance(self._files, Tar)
-        self._files.write_without([self._location(blob).name for blob in blobs], target)
+        self._files.write_changed({self._location(blob.digest).name: None for blob in blobs}, target)
+
+    def write_with(self, files: Mapping[str, Path], target: str) -> None:
+        """Write a copy of this archive, which must be a tar, that also has these blobs, which are given by digest."""
+        assert isinstance(self._files, Tar)
+        self._files.write_changed({self._location(digest).name: file for digest, file in files.items()}, target)
 
     # Archive contents
 
-    def _location(self, blob: Blob) -> _BlobLocation:
-        return self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
+    def _location(self, digest: str) -> _BlobLocation:
+        return self._blobs.get(digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(digest)}")
 
     def _document(self, name: str) -> bytes | None:
         opened_file = self._files.open(name)

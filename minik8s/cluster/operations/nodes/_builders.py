@@ -1,7 +1,9 @@
 """The user's image builders: Docker, Podman and Buildah. They run as the user, with the user's settings."""
 
+import contextlib
+import os
 import shutil
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,22 +21,28 @@ _INSTALL = {
     "apk": "sudo apk add buildah",
     "brew": "brew install podman",
 }
+#: The repository whose tags keep replaced images in Docker until they can go. The kubelet frees these, too.
+_REPLACED = "mk8s.local/replaced"
 
 
 class LocalImage(NamedTuple):
-    """An image in a builder's storage. ``diff_ids`` are its layers."""
+    """An image in a builder's storage. ``diff_ids`` are its layers.
+
+    ``rebuilds_as`` is its platform if a Dockerfile of nothing but its ``FROM`` can write it as an OCI layout.
+    """
 
     id: str
     names: list[str]
     diff_ids: list[str]
+    rebuilds_as: str = ""
 
 
 class Docker:
     """A builder, as Docker's command line has it. The others are variations."""
 
     program = "docker"
-    #: Whether it has :meth:`export`.
-    can_omit_layers = False
+    #: Whether :meth:`export` names a layer by its diff id, and not by the digest of a compressed form.
+    exports_uncompressed = False
     _build_flags: tuple[str, ...] = ()
 
     def refusal(self) -> str:
@@ -49,7 +57,11 @@ class Docker:
     def inspect(self, name: str) -> LocalImage:
         """Return the image with this name or id. Raises ClusterError with the builder's message if there is none."""
         details = orjson.loads(self._output("image", "inspect", name))[0]
-        return LocalImage(details["Id"], details.get("RepoTags") or [], details["RootFS"].get("Layers") or [])
+        is_in_containerd = "Os" in details and not (details.get("GraphDriver") or {}).get("Data")
+        can_rebuild = is_in_containerd and not (details.get("Config") or {}).get("OnBuild")
+        platform = [details[key] for key in ("Os", "Architecture", "Variant") if can_rebuild and details.get(key)]
+        layers = details["RootFS"].get("Layers") or []
+        return LocalImage(details["Id"], details.get("RepoTags") or [], layers, "/".join(platform))
 
     def find(self, name: str) -> LocalImage | None:
         try:
@@ -61,27 +73,49 @@ class Docker:
         """Return the command that writes a whole image to standard output."""
         return [self.program, "save", name]
 
-    def export(self, name: str, layout: Path, omitted: Iterable[str]) -> None:
-        """Write an image as an OCI layout into an empty directory, without the layers with these diff ids."""
+    def can_export(self, image: LocalImage, *, is_built: bool) -> bool:
+        """Return whether to try :meth:`export`. BuildKit would add defaults to an image that it has not built."""
+        return is_built and bool(image.rebuilds_as)
+
+    def export(self, name: str, image: LocalImage, layout: Path, omitted: Iterable[str]) -> None:
+        """Write an image as an OCI layout into an empty directory, without the blobs with these digests."""
         blobs = layout / "blobs" / "sha256"
         blobs.mkdir(parents=True)
         # The builder skips a layer if the layout has a file of its name.
-        placeholders = [blobs / diff_id.removeprefix("sha256:") for diff_id in omitted]
+        placeholders = [blobs / digest.removeprefix("sha256:") for digest in omitted]
         for placeholder in placeholders:
             placeholder.touch()
-        self._write_layout(name, layout)
+        self._write_layout(name, image, layout)
         for placeholder in placeholders:
             if not placeholder.stat().st_size:
                 placeholder.unlink()
 
-    def _write_layout(self, name: str, layout: Path) -> None:
-        raise NotImplementedError
+    def _write_layout(self, name: str, image: LocalImage, layout: Path) -> None:
+        """Have BuildKit export the image, since ``docker save`` reads every layer, and slowly from containerd."""
+        destination = str(layout).replace('"', '""')
+        flags = [f"--platform={image.rebuilds_as}", "--provenance=false", "--quiet"]
+        flags.append(f'--output=type=oci,tar=false,name={name},"dest={destination}"')
+        # Only the engine's own builder sees its images.
+        environment = {key: value for key, value in os.environ.items() if key != "BUILDX_BUILDER"}
+        command = [self.program, "build", *flags, "-"]
+        result = programs.run(command, stdin=f"FROM {name}\n".encode(), env=environment, timeout=None)
+        if result.code:
+            raise ClusterError(f"{self.program} says: {result.last_error}")
 
-    def remove_if_unnamed(self, image_id: str) -> None:
-        """Remove an image that has no name. The builder keeps one that a container or another image needs."""
-        image = self.find(image_id)
-        if image and not image.names:
-            programs.run([self.program, "rmi", image_id])
+    @contextlib.contextmanager
+    def replacing(self, old: LocalImage) -> Iterator[None]:
+        """After a block that may build another image under a name of ``old``, remove that if it has no name left.
+
+        It has a tag of ours meanwhile. Otherwise containerd's garbage collector may take its layers once the name has
+        moved, while the new image is being unpacked on them: the build then fails for lack of a parent snapshot.
+        """
+        programs.run([self.program, "tag", old.id, f"{_REPLACED}:{old.id.removeprefix('sha256:')[:12]}"])
+        try:
+            yield
+        finally:  # Docker keeps the last tag of an image that a container uses, for a later call to remove
+            listed = programs.run([self.program, "images", "--format={{.Repository}}:{{.Tag}}", _REPLACED])
+            if tags := [tag for tag in listed.output.split() if tag.startswith(f"{_REPLACED}:")]:
+                programs.run([self.program, "rmi", *tags])
 
     def _output(self, *arguments: str) -> bytes:
         result = programs.run([self.program, *arguments], timeout=None)
@@ -92,15 +126,25 @@ class Docker:
 
 class Podman(Docker):
     program = "podman"
-    can_omit_layers = True
+    exports_uncompressed = True
 
-    def _write_layout(self, name: str, layout: Path) -> None:
+    def can_export(self, image: LocalImage, *, is_built: bool) -> bool:
+        return True
+
+    @contextlib.contextmanager
+    def replacing(self, old: LocalImage) -> Iterator[None]:
+        try:
+            yield
+        finally:  # the builder keeps an image that a container or another image needs
+            if (image := self.find(old.id)) and not image.names:
+                programs.run([self.program, "rmi", old.id])
+
+    def _write_layout(self, name: str, image: LocalImage, layout: Path) -> None:
         self._output("save", "--format=oci-dir", "--uncompressed", f"--output={layout}", name)
 
 
-class Buildah(Docker):
+class Buildah(Podman):
     program = "buildah"
-    can_omit_layers = True
     _build_flags = ("--layers",)  # or it has no cache, and makes all steps one layer
 
     def inspect(self, name: str) -> LocalImage:
@@ -112,7 +156,7 @@ class Buildah(Docker):
     def save_command(self, name: str) -> list[str]:
         return [self.program, "push", "--quiet", name, f"docker-archive:/dev/stdout{self._name_suffix(name)}"]
 
-    def _write_layout(self, name: str, layout: Path) -> None:
+    def _write_layout(self, name: str, image: LocalImage, layout: Path) -> None:
         self._output("push", "--disable-compression", name, f"oci:{layout}{self._name_suffix(name)}")
 
     def _name_suffix(self, name: str) -> str:

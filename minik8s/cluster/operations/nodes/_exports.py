@@ -1,5 +1,6 @@
-"""Adapts what Podman and Buildah export to the runtime that loads it."""
+"""Adapts what a builder exports to the runtime that loads it."""
 
+import contextlib
 import hashlib
 import io
 from collections.abc import Mapping
@@ -9,8 +10,10 @@ from typing import IO, Any
 import orjson
 
 from minik8s.cluster import ClusterError
+from minik8s.componentbase.host import statefile
 
 _NAME_ANNOTATIONS = {"org.opencontainers.image.ref.name", "io.containerd.image.name"}
+_MOST_REMEMBERED = 500
 
 
 def _as_in_docker(name: str) -> str:
@@ -21,23 +24,71 @@ def _as_in_docker(name: str) -> str:
     return f"docker.io/{path}" if "/" in path else f"docker.io/library/{path}"
 
 
+def _blob(layout: Path, descriptor: Mapping[str, Any]) -> Path:
+    return layout / "blobs" / "sha256" / str(descriptor["digest"]).removeprefix("sha256:")
+
+
+def _read(layout: Path) -> tuple[Any, Any, list[str]]:
+    """Return the index of an OCI layout, and the manifest and the diff ids of its only image."""
+    index = orjson.loads((layout / "index.json").read_bytes())
+    manifest = orjson.loads(_blob(layout, index["manifests"][0]).read_bytes())
+    if "config" not in manifest:
+        raise ClusterError("the export is an index of several images")
+    return index, manifest, orjson.loads(_blob(layout, manifest["config"]).read_bytes())["rootfs"]["diff_ids"] or []
+
+
+def blob_digests(layout: Path, diff_ids: list[str]) -> dict[str, str]:
+    """Return the digest of each layer of an export, by diff id. Raises ClusterError unless it has just these."""
+    _index, manifest, exported = _read(layout)
+    if exported != diff_ids:
+        raise ClusterError("the export has other layers than the image")
+    return {diff_id: layer["digest"] for diff_id, layer in zip(diff_ids, manifest["layers"], strict=True)}
+
+
+def recall_digests(file: Path) -> dict[str, str]:
+    """Return what :func:`remember_digests` has written. Losing it costs one whole export."""
+    try:
+        return dict(orjson.loads(file.read_bytes()))
+    except (OSError, ValueError, TypeError):
+        return {}
+
+
+def remember_digests(file: Path, digests: dict[str, str]) -> None:
+    older = [pair for pair in recall_digests(file).items() if pair[0] not in digests]
+    with contextlib.suppress(OSError):
+        statefile.write(file, orjson.dumps([*older, *digests.items()][-_MOST_REMEMBERED:]), durable=False)
+
+
+def describe_for_docker(layout: Path, *, renames: bool) -> None:
+    """Add the ``manifest.json`` by which Docker's classic image store reads an archive. ``renames`` is as below."""
+    index, manifest, _diff_ids = _read(layout)
+    annotations = index["manifests"][0].get("annotations") or {}
+    names = sorted({annotations[key] for key in annotations.keys() & _NAME_ANNOTATIONS})
+    image = {
+        "Config": str(_blob(Path(), manifest["config"])),
+        "RepoTags": [_as_in_docker(name) if renames else name for name in names if ":" in name],
+        "Layers": [str(_blob(Path(), layer)) for layer in manifest["layers"]],
+    }
+    (layout / "manifest.json").write_bytes(orjson.dumps([image]))
+    (layout / "index.json").unlink()
+
+
 def adapt_layout(layout: Path, descriptors: Mapping[str, Any], *, renames: bool) -> None:
     """Point the omitted layers of an OCI layout at containerd's own blobs, which ``descriptors`` has by diff id.
 
     With ``renames``, the image also gets the name that Docker would give it.
     """
-    blobs = layout / "blobs" / "sha256"
-    index = orjson.loads((layout / "index.json").read_bytes())
-    for entry in index["manifests"]:
-        manifest = orjson.loads((blobs / entry["digest"].removeprefix("sha256:")).read_bytes())
-        manifest["layers"] = [descriptors.get(layer["digest"], layer) for layer in manifest["layers"]]
-        data = orjson.dumps(manifest)
-        digest = hashlib.sha256(data).hexdigest()
-        (blobs / digest).write_bytes(data)
-        entry.update(digest=f"sha256:{digest}", size=len(data))
-        annotations = entry.get("annotations") or {}
-        if renames:
-            annotations.update({key: _as_in_docker(annotations[key]) for key in annotations.keys() & _NAME_ANNOTATIONS})
+    index, manifest, diff_ids = _read(layout)
+    layers = zip(diff_ids, manifest["layers"], strict=True)
+    manifest["layers"] = [descriptors.get(diff_id, layer) for diff_id, layer in layers]
+    data = orjson.dumps(manifest)
+    entry = index["manifests"][0]
+    entry.update(digest=f"sha256:{hashlib.sha256(data).hexdigest()}", size=len(data))
+    _blob(layout, entry).unlink(missing_ok=True)  # BuildKit's are read-only
+    _blob(layout, entry).write_bytes(data)
+    annotations = entry.get("annotations") or {}
+    if renames:
+        annotations.update({key: _as_in_docker(annotations[key]) for key in annotations.keys() & _NAME_ANNOTATIONS})
     (layout / "index.json").write_bytes(orjson.dumps(index))
 
 

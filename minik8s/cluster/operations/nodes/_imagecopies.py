@@ -22,7 +22,7 @@ _PARALLEL = 4
 async def share(home: Home, spec: Spec, archive: Archive, file: Path, thin: Path | None = None) -> int:
     """List and keep an archive, and send it to the Ready nodes. Return an exit code, which is 1 if one failed.
 
-    ``thin`` is a copy that omits layers. A worker gets the whole only if it refuses that.
+    ``thin`` is a copy that omits layers. A node gets the whole only if it refuses that.
     """
     if shortage := diskspace.shortage(sharedimages.folder(home), file.stat().st_size):
         raise ClusterError(f"only this machine has the image, since its archive does not fit: {shortage}")
@@ -36,15 +36,16 @@ async def share(home: Home, spec: Spec, archive: Archive, file: Path, thin: Path
             return 0
         _keep(home, archive, file)
         ready = [meta.name(node) for node in nodes if meta.condition_is_true(node, "Ready")]
-        # Another runtime may take an archive that omits layers, and fail only when a container starts.
         native = {meta.name(node) for node in nodes if _runtime(node) == "native"}
         turns = asyncio.Semaphore(_PARALLEL)
         progress = Progress()
 
         async def send_smallest(node: str) -> Path:
-            if thin and node in native and node not in keeping:
+            if thin:
+                needs_whole = node in keeping or node not in native
+                whole_size = file.stat().st_size if needs_whole else 0
                 with contextlib.suppress(ClusterError):
-                    await sharedimages.send(client, node, archive, thin, keep=False)
+                    await sharedimages.send(client, node, archive, thin, keep=node in keeping, whole_size=whole_size)
                     return thin
             await sharedimages.send(client, node, archive, file, keep=node in keeping)
             return file

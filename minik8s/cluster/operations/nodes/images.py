@@ -19,6 +19,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import rootless
+from minik8s.cluster.machines import sharedimages
 from minik8s.cluster.machines.sharedimages import Archive
 from minik8s.cluster.operations.nodes import _builders, _exports, _imagecopies, membership
 from minik8s.cluster.planning import machine
@@ -112,8 +113,8 @@ def _run_and_share(
             if shortage := diskspace.shortage(home.path / "nodes", 2 * file.stat().st_size):
                 raise ClusterError(f"nothing was loaded, since the image and its archive do not fit: {shortage}")
             source = str(file)
-        if spec.runtime == "native":  # other machines probably have the layers that this one has
-            _ask(home, "thin", f"--output={thin.name}", "--", str(file))
+        # Other machines probably have the layers that this one has.
+        _ask(home, "thin", f"--output={thin.name}", f"--kept={sharedimages.folder(home)}", "--", str(file))
         with _reporting(loaded) as (report_flag, reported):
             if code := _run_here(home, (report_flag, verb, *flags, source), None):
                 return code
@@ -246,20 +247,19 @@ def building(
     builder, refusals = _builders.choose()
     print(f"building with {builder.program}", *(f"({refusal})" for refusal in refusals), file=sys.stderr, flush=True)
     old = builder.find(tag)
-    if code := builder.build(context, tag, flags):
-        raise ClusterError(f"{builder.program} build failed with exit code {code}; the cluster's images are unchanged")
-    image = builder.inspect(tag)
-    replaced = old.id if old and old.names and old.id != image.id else ""  # a tag such as db may match an id
-    if _adopt(home, tag, loaded, f"--id={image.id}", f"--replaces={replaced}"):
-        print(f"built {tag} in the engine of the cluster's nodes")
-        yield 0
-        return
-    has_prefix = not {f"localhost/{tag}", f"localhost/{tag}:latest"}.isdisjoint(image.names)
-    try:
-        yield _copy(home, builder, tag, image, tag, loaded, renames=has_prefix)
-    finally:
-        if replaced:
-            builder.remove_if_unnamed(replaced)
+    old = old if old and old.names else None  # a tag such as db may match an id
+    with builder.replacing(old) if old else contextlib.nullcontext():
+        if code := builder.build(context, tag, flags):
+            unchanged = "the cluster's images are unchanged"
+            raise ClusterError(f"{builder.program} build failed with exit code {code}; {unchanged}")
+        image = builder.inspect(tag)
+        replaced = old.id if old and old.id != image.id else ""
+        if _adopt(home, tag, loaded, f"--id={image.id}", f"--replaces={replaced}"):
+            print(f"built {tag} in the engine of the cluster's nodes")
+            yield 0
+        else:
+            has_prefix = not {f"localhost/{tag}", f"localhost/{tag}:latest"}.isdisjoint(image.names)
+            yield _copy(home, builder, tag, image, tag, loaded, renames=has_prefix, is_built=True)
 
 
 def _has_one_store(home: Home, spec: Spec) -> bool:
@@ -287,6 +287,7 @@ def _copy(
     loaded: list[Loaded] | None,
     *,
     renames: bool = False,
+    is_built: bool = False,
 ) -> int:
     """Load an image from a builder, without the layers that the cluster has if both allow that.
 
@@ -294,24 +295,12 @@ def _copy(
     """
     spec = provider_of(home).spec
     flags = [f"--tag={tag}"] if tag else []
-    takes_layout = spec.runtime in ("native", "containerd") and _has_one_store(home, spec)
     # Builders cannot name a directory with a colon.
-    if builder.can_omit_layers and takes_layout and ":" not in str(home.path):
-        with failure.explained(home), tempfile.TemporaryDirectory(dir=home.path, prefix=".image.") as layout:
-            layers = set(image.diff_ids)
-            if spec.runtime == "native":
-                held = set(_ask(home, "held", *image.diff_ids).split())
-            else:  # containerd is asked about the image that this one replaces
-                descriptors = orjson.loads(_ask(home, "descriptors", "--", *([tag] if tag else image.names)) or "{}")
-                held = layers.intersection(descriptors)
-            print(f"copying {len(layers - held)} of {len(layers)} layers from {builder.program}", file=sys.stderr)
-            builder.export(name, Path(layout), held)
-            if spec.runtime == "native":
-                return run(home, "load", *flags, "--", layout, loaded=loaded)
-            _exports.adapt_layout(Path(layout), descriptors, renames=renames)
-            with tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as packed:
-                _spool(layout, None, packed)
-                return run(home, "load", *flags, "--", packed.name, loaded=loaded)
+    if builder.can_export(image, is_built=is_built) and _has_one_store(home, spec) and ":" not in str(home.path):
+        with failure.explained(home), tempfile.TemporaryDirectory(dir=home.path, prefix=".image.") as scratch:
+            names = [tag] if tag else image.names
+            if source := _export_new_layers(home, builder, name, image, names, Path(scratch), renames=renames):
+                return run(home, "load", *flags, "--", str(source), loaded=loaded)
     print(f"copying the image from {builder.program}", file=sys.stderr)
     with subprocess.Popen(builder.save_command(name), stdout=subprocess.PIPE) as saving:
         assert saving.stdout is not None
@@ -322,3 +311,54 @@ def _copy(
         code = run(home, "load", *flags, "--", "/dev/stdin", stdin=saving.stdout.fileno(), loaded=loaded)
         saving.stdout.close()  # or it would block forever on a reader that has exited
         return code or saving.wait()
+
+
+def _export_new_layers(
+    home: Home,
+    builder: _builders.Docker,
+    name: str,
+    image: _builders.LocalImage,
+    names: list[str],
+    scratch: Path,
+    *,
+    renames: bool,
+) -> Path | None:
+    """Export an image without the layers that the cluster has, and return what to load; None if that cannot be done.
+
+    An engine is asked only about the images that have one of the ``names`` which the cluster is to give it.
+    """
+    runtime = provider_of(home).spec.runtime
+    layers = set(image.diff_ids)
+    descriptors = {}
+    if runtime == "containerd":
+        descriptors = orjson.loads(_ask(home, "descriptors", "--", *names) or "{}")
+        held = layers.intersection(descriptors)
+    elif runtime in ("native", "docker"):
+        held = set(_ask(home, "held", *(f"--like={each}" for each in names), *image.diff_ids).split())
+    else:
+        return None
+    if runtime == "docker" and not held:
+        return None
+    record = home.run / "layer-digests.json"
+    digests = {each: each for each in layers} if builder.exports_uncompressed else _exports.recall_digests(record)
+    held &= digests.keys()
+    print(f"copying {len(layers - held)} of {len(layers)} layers from {builder.program}", file=sys.stderr)
+    layout = scratch / "layout"
+    try:
+        builder.export(name, image, layout, [digests[each] for each in held])
+        if not builder.exports_uncompressed:
+            _exports.remember_digests(record, _exports.blob_digests(layout, image.diff_ids))
+    except ClusterError as error:
+        if builder.exports_uncompressed:
+            raise
+        print(f"{builder.program} cannot export single layers ({error})", file=sys.stderr)
+        return None
+    if runtime == "native":
+        return layout
+    if runtime == "containerd":
+        _exports.adapt_layout(layout, descriptors, renames=renames)
+    else:
+        _exports.describe_for_docker(layout, renames=renames)
+    with open(scratch / "image.tar", "wb") as packed:
+        _spool(str(layout), None, packed)
+    return scratch / "image.tar"

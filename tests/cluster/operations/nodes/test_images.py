@@ -14,6 +14,7 @@ from minik8s.cluster.operations.nodes import _builders, images
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.testrunner import _pinned
 from tests.e2e.private_engine import private_engine
 from tests.kubelet.cri.conftest import running
 from tests.kubelet.images.archives import REF, layout, packed
@@ -103,6 +104,9 @@ def runtime_spec(runtime):
     if runtime == "docker":
         with private_engine() as engine:
             yield Spec("shop", runtime=runtime, endpoint=engine.host)
+    elif runtime == "classic docker":
+        with private_engine(suite=_pinned.OLDEST_SUITE) as engine:
+            yield Spec("shop", runtime="docker", endpoint=engine.host)
     else:
         folder = Path("/tmp", f"mk8s-containerd-built-{os.getpid()}")
         with running(folder, [sys.executable, "-m", "minik8s.kubelet.cri.containerd", "--home", str(folder)]):
@@ -111,8 +115,10 @@ def runtime_spec(runtime):
 
 @pytest.mark.long
 @pytest.mark.binary("buildah", "podman", "containerd", "ctr")
-@pytest.mark.parametrize("runtime", ["containerd", pytest.param("docker", marks=pytest.mark.docker)])
-def test_podman_and_buildah_give_an_engine_one_name_and_containerd_only_new_layers(
+@pytest.mark.parametrize(
+    "runtime", ["containerd", *(pytest.param(name, marks=pytest.mark.docker) for name in ("docker", "classic docker"))]
+)
+def test_podman_and_buildah_give_an_engine_one_name_and_if_it_can_take_that_only_new_layers(
     tmp_path, monkeypatch, capfd, runtime
 ) -> None:
     home = Home("shop", tmp_path)
@@ -136,7 +142,7 @@ def test_podman_and_buildah_give_an_engine_one_name_and_containerd_only_new_laye
             (app / "file").write_text(str(edit))
             with images.building(home, str(app), "shop:1", []) as code:
                 assert code == 0
-            if runtime == "containerd":
+            if runtime == "containerd" or (runtime == "classic docker" and new_layers == 1):
                 assert f"copying {new_layers} of 2 layers" in capfd.readouterr().err
             capfd.readouterr()
             assert images.run(home, "ls") == 0
@@ -151,6 +157,37 @@ def test_podman_and_buildah_give_an_engine_one_name_and_containerd_only_new_laye
             assert images.run(home, "build", "--tag=shop:1", "--from=shop:1", "--to=/more", str(app)) == 0
             subprocess.run([*ctr, tmp_path / "whole.tar", "docker.io/library/shop:1"], check=True)
             assert (tmp_path / "whole.tar").stat().st_size > 1_000_000
+
+
+@pytest.mark.docker
+@pytest.mark.long
+@pytest.mark.binary("containerd", "ctr")
+@pytest.mark.parametrize("runtime", ["native", "containerd"])
+def test_docker_exports_only_new_layers_and_keeps_the_old_image_during_a_build(tmp_path, monkeypatch, capfd, runtime):
+    home = Home("shop", tmp_path / 'a "b", c')
+    home.create()
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/Dockerfile").write_text("FROM scratch\nCOPY Dockerfile /\nCOPY file /\n")
+    listing = ["docker", "images", "--quiet", "--all"]
+    cluster = contextlib.nullcontext(Spec("shop")) if runtime == "native" else runtime_spec(runtime)
+    with private_engine() as engine, cluster as spec:
+        for name, value in engine.variables.items():
+            monkeypatch.setenv(name, value)
+        spec.save(home)
+        loaded = []
+        for edit, new_layers, images_meanwhile in [(1, 2, 1), (2, 1, 2), (2, 0, None)]:
+            (tmp_path / "app/file").write_text(str(edit))
+            with images.building(home, str(tmp_path / "app"), "shop:1", [], loaded=loaded) as code:
+                assert code == 0
+                assert images_meanwhile in (None, len(subprocess.check_output(listing).split()))
+            errors = capfd.readouterr().err
+            assert f"copying {new_layers} of 2 layers" in errors
+            assert "copying the image" not in errors
+            assert len(subprocess.check_output(listing).split()) == 1
+        assert images.load(home, "shop:1", loaded=loaded) == 0  # by docker save
+        first, *others = (image.digests[0] for image in loaded)
+        assert len(set(others)) == 1
+        assert first not in others
 
 
 def test_load_without_a_cluster_suggests_mk8s_up(tmp_path: Path) -> None:
