@@ -7,6 +7,7 @@ over the edits. The builder's own time is that of its build command alone, on an
 """
 
 import argparse
+import signal
 import statistics
 import time
 from collections import defaultdict
@@ -15,6 +16,7 @@ from tests.docs.project import BASE, VERSION, Project, project
 
 _BASE_BYTES = 180_000_000
 _WAYS = ("from", "buildah", "docker", "podman")
+_ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _PACKAGES = f"""
 pip install -q -r requirements.txt --target packages --python-version {VERSION} --only-binary=:all:
 mk8s image build packages -t shop-base:1 --from {BASE} --to /packages --env PYTHONPATH=/packages \
@@ -24,6 +26,10 @@ _DEPLOY = """
 mk8s apply -f shop.yaml
 mk8s patch service shop -p '{"spec": {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30080}]}}'
 mk8s rollout status deployment/shop
+"""
+#: Without this file, Debian 12's Buildah and Podman use vfs for a plain user, and copy the whole base at each step.
+_STORAGE = """
+printf '[storage]\\ndriver = "overlay"\\n' >~/.config/containers/storage.conf
 """
 _DOCKER_RUN = """
 docker build -t alone:1 .
@@ -48,6 +54,7 @@ def _edit(user: Project, command: str, port: int = 0) -> float:
 def measure(way: str, edits: int) -> dict[str, list[float]]:
     times = defaultdict(list)
     with project("" if way == "from" else way, base_size=_BASE_BYTES) as user:
+        user.run(_STORAGE)
         build = "mk8s image build . -t shop:1 -f Dockerfile"
         if way == "from":
             user.run(_PACKAGES)
@@ -65,6 +72,13 @@ def measure(way: str, edits: int) -> dict[str, list[float]]:
     return times
 
 
+def _end(number: int, _frame: object) -> None:
+    """Unwind, and so remove the cluster. Neither we nor its ``down`` heed further signals."""
+    for each in _ENDINGS:
+        signal.signal(each, signal.SIG_IGN)
+    raise SystemExit(128 + number)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--edits", type=int, default=3)
@@ -72,6 +86,8 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := set(options.ways) - set(_WAYS):
         parser.error(f"{unknown.pop()} is none of {', '.join(_WAYS)}")
+    for number in _ENDINGS:
+        signal.signal(number, _end)
     for way in options.ways:
         for row, seconds in measure(way, options.edits).items():
             print(
