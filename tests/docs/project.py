@@ -113,6 +113,8 @@ class Project:
         variables = {"HOME": home, "USER": "nobody", "PATH": home / "bin", "XDG_RUNTIME_DIR": home / "run"}
         variables |= {"PIP_NO_INDEX": 1, "PIP_FIND_LINKS": home / "wheels", "PIP_CONFIG_FILE": os.devnull}
         variables |= {"MK8S_SYSTEMD_SCOPE": "no", "DOCKER_HOST": engine.host if engine else f"unix://{home}/none"}
+        if shutil.which("runc"):  # Buildah would prefer crun, which refuses a machine with both versions of cgroups
+            variables["BUILDAH_RUNTIME"] = "runc"
         (home / "run").mkdir(mode=0o700)
         (home / ".config/containers").mkdir(parents=True)
         (home / ".config/containers/registries.conf").write_text(
