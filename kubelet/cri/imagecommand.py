@@ -424,8 +424,9 @@ async def _thin(images: ImageBackend, options: argparse.Namespace) -> None:
 @contextlib.contextmanager
 def _opened_in(path: str, parent: Path) -> Iterator[tuple[Archive, Path]]:
     """Yield an archive, and a temporary directory in ``parent``."""
-    with tempfile.TemporaryDirectory(dir=parent, prefix=".image.") as name, opened(path, Path(name), 0) as archive:
-        yield archive, Path(tempfile.mkdtemp(dir=name))  # apart from the archive's own copy
+    reserve = shutil.disk_usage(parent).free // 10  # a small archive may decompress to more than any disk holds
+    with tempfile.TemporaryDirectory(dir=parent, prefix=".image.") as top, opened(path, Path(top), reserve) as archive:
+        yield archive, Path(tempfile.mkdtemp(dir=top))  # apart from the archive's own copy
 
 
 async def _complete(images: ImageBackend, options: argparse.Namespace) -> None:
