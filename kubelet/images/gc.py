@@ -95,6 +95,7 @@ class ImageGCManager:
         images = await self._images.list_images()
         now = current_world().monotonic()
         used = {container.image_ref for container in await self._runtime.list_containers()}
+        used |= {image.id for image in images if not used.isdisjoint(image.repo_digests)}  # CRI-O refers to those
         self._first_seen = {image.id: self._first_seen.get(image.id, now) for image in images}
         self._last_used |= dict.fromkeys(used, now)
         self._last_used = {image_id: time for image_id, time in self._last_used.items() if image_id in self._first_seen}

@@ -1,5 +1,7 @@
 """Tests for image garbage collection."""
 
+from unittest import mock
+
 from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images.gc import ImageGCManager, oldest
 from minik8s.kubelet.node.machine import Room
@@ -35,6 +37,14 @@ async def test_image_gc_frees_disk_down_to_the_low_threshold() -> None:
     assert len(images.present) == 2
     assert await ImageGCManager(runtime, images, room, high=100, low=80, youngest=0).free_all() == 10 * MI
     assert [i.repo_tags[0] for i in images.present.values()] == ["loaded"]
+
+
+async def test_an_image_that_a_container_names_by_its_digest_is_in_use() -> None:
+    """CRI-O names it so."""
+    images = FakeImages()
+    images.present = {"a": Image("a", ["app:1"], ["app@sha256:1"], MI)}
+    runtime = mock.AsyncMock(**{"list_containers.return_value": [mock.Mock(image_ref="app@sha256:1")]})
+    assert "a" in (await ImageGCManager(runtime, images, mock.Mock(), 90, 70, min_age=0)._detect_images())[1]
 
 
 async def test_layers_that_no_cluster_needs_go_before_any_image() -> None:
