@@ -40,7 +40,7 @@ https://10.0.0.5:2379,...
     --etcd-keyfile=None <FILE>: key of that certificate
     --apiservers=None <N>: number of API servers (default: 1)
     --runtime=None <native|docker|containerd>: container runtime (default: native)
-    --container-runtime-endpoint=None <SOCKET>: use an existing containerd, such as \
+    --container-runtime-endpoint=None <SOCKET>: use an existing containerd or CRI-O, such as \
 unix:///run/containerd/containerd.sock (default: start one)
     --provider=None <supervisor|compose>: what runs the components (default: supervisor; for up, compose where only \
 Docker can run pods)

@@ -22,7 +22,7 @@ import orjson
 
 from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.componentbase.host import diskspace, statefile
-from minik8s.kubelet.cri import is_docker, privileges
+from minik8s.kubelet.cri import _crioarchive, is_docker, privileges
 from minik8s.kubelet.cri._build import baselayers, dockerignore, thinarchives
 from minik8s.kubelet.cri.native.images import HOST_PREFIX, NativeImages, RuntimeMode
 from minik8s.kubelet.cri.native.imagestore.archive import Archive, checked_names, opened
@@ -187,7 +187,7 @@ class _DockerBackend:
 
 
 class _ContainerdBackend:
-    """The images of a containerd."""
+    """The images of a containerd or CRI-O."""
 
     def __init__(self, endpoint: str) -> None:
         from minik8s.kubelet.cri.remote.connection import Connection
@@ -204,6 +204,8 @@ class _ContainerdBackend:
         await self._connection.close()
 
     async def load(self, path: str, tag: str, *, on_host: bool) -> list[str]:
+        if await self._images.is_crio():
+            return await _crioarchive.load(self._images, path, tag)
         if os.path.isdir(path):
             raise RuntimeServiceError("containerd takes an archive, not a folder")
         if path == "/dev/stdin":  # ctr does not get our input
@@ -229,6 +231,8 @@ class _ContainerdBackend:
 
     async def _layers(self, image: Image) -> list[dict[str, Any]]:
         """Return the layers that an image's manifest lists. The list is empty if that manifest cannot be told."""
+        if await self._images.is_crio():  # which finds omitted layers by their diff ids
+            return []
         digest = await self._images.manifest_digest([*image.repo_tags, *image.repo_digests, image.id][0])
         try:
             manifest = await self._images.document(digest)
@@ -239,7 +243,7 @@ class _ContainerdBackend:
         return manifest["layers"] if manifest["config"]["digest"] == image.id else []
 
     async def takes_omitted_layers(self) -> bool:
-        return False
+        return await self._images.is_crio()
 
     async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
         await self._images.export(image, str(scratch / "base.tar"))

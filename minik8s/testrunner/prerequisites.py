@@ -52,6 +52,7 @@ SUITE = {
     "ps": "procps",
     "redis-server": "redis-server",
     "runc": "runc",
+    "skopeo": "skopeo",
     "socat": "socat",
     "systemd-nspawn": "systemd-container dbus",
     "wg": "wireguard-tools",

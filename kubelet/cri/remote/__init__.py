@@ -1,4 +1,4 @@
-"""The runtime adapter for a CRI v1 server on a unix socket: containerd, or CRI-O (untested).
+"""The runtime adapter for a CRI v1 server on a unix socket: containerd or CRI-O.
 
 Most of it converts dataclasses to protobuf messages (:mod:`.messages`). In addition:
 

@@ -36,6 +36,11 @@ def names_image(info: Info, image: str) -> bool:
     return image in info.get("config", "")
 
 
+def sandbox_image(info: Info) -> str:
+    """Return the image that the runtime needs for each sandbox; empty if it does not show it."""
+    return str(config(info).get("sandboxImage") or "")
+
+
 def pid(info: Info) -> int:
     """Return the process of a container or sandbox, or 0. By default, a sandbox of CRI-O has none."""
     return int(_object(info, "info").get("pid") or 0)

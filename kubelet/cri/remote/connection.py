@@ -3,9 +3,11 @@ that serves ``Exec`` and ``Attach``.
 """
 
 import asyncio
+import contextlib
 import socket
 import struct
 from collections.abc import AsyncIterator
+from pathlib import Path
 from typing import Any
 
 import grpc
@@ -18,6 +20,7 @@ from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
 _MAX_MESSAGE = 16 << 20  # as upstream's kubelet: ExecSync returns a command's whole output in one message
 _UCRED = struct.Struct("3i")
 _SECONDS = 120.0
+_CAP_SYS_RESOURCE = 24
 _IMAGE_SERVICE_METHODS = ("ListImages", "ImageStatus", "PullImage", "RemoveImage")
 
 
@@ -70,6 +73,18 @@ class Connection:
         except grpc.aio.AioRpcError as error:
             raise self._to_runtime_error(error) from None
 
+    async def kill_containers(self, **selection: Any) -> None:
+        """Kill the containers that these fields of a ``ContainerFilter`` select.
+
+        The CRI says that stopping a sandbox or removing a container kills. CRI-O instead sends the stop signal, and
+        waits until the call's deadline.
+        """
+        listed = await self.call(cri_pb2.ListContainersRequest(filter=cri_pb2.ContainerFilter(**selection)))
+        for container in listed.containers:
+            if container.state != cri_pb2.CONTAINER_EXITED:
+                with contextlib.suppress(NotFound):
+                    await self.call(cri_pb2.StopContainerRequest(container_id=container.id, timeout=0))
+
     async def events(self) -> AsyncIterator[Any]:
         """Yield events from the endless ``GetContainerEvents`` stream."""
         stream = self._open_channel().unary_stream(
@@ -109,6 +124,15 @@ class Connection:
         """Return the path of the runtime's network namespace, or "" if its process is not visible from here."""
         directory = self.process_directory()
         return f"{directory}/ns/net" if directory else ""
+
+    def lowest_oom_score(self) -> int | None:
+        """Return the runtime's own ``oom_score_adj`` if it may not give a container a lower one, and else None."""
+        directory = self.process_directory()
+        if not directory:
+            return None
+        status = dict(line.split(":", 1) for line in Path(directory, "status").read_text().splitlines())
+        may_lower = int(status["CapEff"], 16) >> _CAP_SYS_RESOURCE & 1
+        return None if may_lower else int(Path(directory, "oom_score_adj").read_text())
 
     def process_directory(self) -> str:
         """Return the runtime's directory in ``/proc``, or "" if its process is not visible from here."""

@@ -1,11 +1,12 @@
-"""The image service of a CRI runtime. The pause and host images are built here and imported into containerd."""
+"""The image service of a CRI runtime. The pause and host images are built here and loaded into it."""
 
 import asyncio
 import logging
+import os
 import platform
 import tempfile
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import IO, Any
@@ -16,7 +17,7 @@ from minik8s.componentbase import wait
 from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.componentbase.host import programs
 from minik8s.kubelet.cri.pauseprogram import program
-from minik8s.kubelet.cri.remote import _verbose, messages
+from minik8s.kubelet.cri.remote import _crio, _verbose, messages
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
@@ -42,9 +43,22 @@ class RemoteImages:
         self._scratch = scratch
         self._build_lock = asyncio.Lock()
         self._built: dict[str, str] = {}  # by name, the version that was imported
+        self._runtime_name = ""
+
+    async def is_crio(self) -> bool:
+        """Return whether the runtime is CRI-O, whose images are loaded with skopeo and not with ``ctr``."""
+        return await self._runtime() == _crio.NAME
+
+    async def _runtime(self) -> str:
+        if not self._runtime_name:
+            self._runtime_name = (await self._connection.call(pb.VersionRequest(version="v1"))).runtime_name
+        return self._runtime_name
+
+    async def _list_with_marks(self) -> list[Image]:
+        return [messages.image(image) for image in (await self._connection.call(pb.ListImagesRequest())).images]
 
     async def list_images(self) -> list[Image]:
-        images = [messages.image(i) for i in (await self._connection.call(pb.ListImagesRequest())).images]
+        images = [_crio.without_marks(image) for image in await self._list_with_marks()]
         for image in images:
             is_ours = any(tag.startswith(OURS) for tag in image.repo_tags)
             is_imported = bool(image.repo_tags) and not image.repo_digests  # so it may not exist in any registry
@@ -57,8 +71,17 @@ class RemoteImages:
         return await self._image_status(image)
 
     async def _image_status(self, image: str) -> Image | None:
+        """Look an image up. CRI-O completes a short name by ``registries.conf``, which may not lead to ``docker.io``.
+        Loaded images are named there, so that name is tried first.
+        """
+        full_name = _full_name(image)
+        if full_name != image and await self.is_crio() and (found := await self._look_up(full_name)):
+            return found
+        return await self._look_up(image)
+
+    async def _look_up(self, image: str) -> Image | None:
         response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image)))
-        return messages.image(response.image) if response.HasField("image") else None
+        return _crio.without_marks(messages.image(response.image)) if response.HasField("image") else None
 
     async def own_program_paths(self, image: Image) -> list[str] | None:
         """Decide whether containers of ``image`` need the host's program directories (such as ``/usr``) bind-mounted,
@@ -80,7 +103,10 @@ class RemoteImages:
         return _verbose.image_configuration(response.info)
 
     async def export(self, image: Image, archive: str) -> None:
-        """Write an image to a file, with ``ctr``."""
+        """Write an image to a file."""
+        if await self.is_crio():
+            await _crio.export(self._connection.path, image, archive)
+            return
         await self._ctr(
             "images", "export", "--skip-manifest-json", archive, [*image.repo_tags, *image.repo_digests, image.id][0]
         )
@@ -115,6 +141,12 @@ class RemoteImages:
             log.warning("cannot free the replaced image %s: %s", image_id, error)
 
     async def remove_image(self, image: str) -> None:
+        if await self.is_crio() and (found := await self._image_status(image)):
+            # By name, CRI-O removes only that tag, and would keep the image for its marks.
+            if len(_crio.names(found)) <= 1:
+                image = found.id
+            elif _full_name(image) in found.repo_tags:
+                image = _full_name(image)
         await self._connection.call(pb.RemoveImageRequest(image=pb.ImageSpec(image=image)))
 
     # Locally built images
@@ -137,8 +169,12 @@ class RemoteImages:
             with tempfile.NamedTemporaryFile(prefix="image-", dir=self._scratch) as archive:
                 await asyncio.to_thread(write, archive.file)
                 archive.flush()
-                async with self.replacing() if name in self._built else nullcontext():
-                    await self.load(archive.name)
+                if await self.is_crio():
+                    path = f"/proc/{os.getpid()}/fd/{archive.fileno()}"  # skopeo cannot name a file with a colon
+                    await _crio.copy_in(self._connection.path, f"docker-archive:{path}", [name])
+                else:
+                    async with self.replacing() if name in self._built else nullcontext():
+                        await self.load(archive.name)
             self._built[name] = version
 
     async def _import(self, archive: str) -> str:
@@ -164,6 +200,16 @@ class RemoteImages:
             if not await wait.until_async(partial(self._image_status, name), _LIST_UPDATE_SECONDS, 0.02):
                 raise RuntimeServiceError(f"containerd took {archive}, but does not show its images")
         return names
+
+    async def load_into_crio(self, directory: str, tags: list[str], image_id: str) -> None:
+        """Load an image in skopeo's ``dir`` format under these full names, and free those that loads have replaced."""
+        await _crio.copy_in(self._connection.path, f"dir:{directory}", tags, image_id)
+        image = await self._look_up(tags[0])
+        if image is None or image.id != image_id:
+            raise RuntimeServiceError(f"skopeo copied {tags[0]}, but CRI-O does not show it")
+        for image in filter(_crio.is_replaced, await self._list_with_marks()):
+            with suppress(RuntimeServiceError):  # CRI-O refuses while a container has it; a later load frees it
+                await self.remove_image(image.id)
 
     async def await_current(self, name: str) -> None:
         """Wait until CRI shows the image that a full name stands for, and no longer the one that it replaced."""
@@ -216,7 +262,7 @@ class RemoteImages:
         return full
 
     async def _ctr(self, *arguments: str) -> str:
-        runtime = (await self._connection.call(pb.VersionRequest(version="v1"))).runtime_name
+        runtime = await self._runtime()
         if runtime != "containerd":
             raise RuntimeServiceError(
                 f"{runtime} cannot load or tag images through the CRI, so it lacks {hostimage.NAME} and built images: "
@@ -230,6 +276,14 @@ class RemoteImages:
         if result.code:
             raise RuntimeServiceError(f"ctr {' '.join(arguments[:2])}: {result.last_error.removeprefix('ctr: ')}")
         return result.output
+
+
+def _full_name(image: str) -> str:
+    """Return an image's name with its registry and tag. What is no name, such as an id, is returned unchanged."""
+    try:
+        return str(parse(image))
+    except InvalidReference:
+        return image
 
 
 def _is_tag(name: str) -> bool:

@@ -18,6 +18,7 @@ async def purge(endpoint: str, root_dir: str) -> list[str]:
     try:
         for sandbox in (await connection.call(pb.ListPodSandboxRequest(filter=node_filter))).items:
             try:
+                await connection.kill_containers(pod_sandbox_id=sandbox.id)
                 await connection.call(pb.StopPodSandboxRequest(pod_sandbox_id=sandbox.id))
                 await connection.call(pb.RemovePodSandboxRequest(pod_sandbox_id=sandbox.id))
             except RuntimeServiceError as error:

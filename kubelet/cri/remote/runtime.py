@@ -20,7 +20,7 @@ from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
-from minik8s.kubelet.cri.remote import _verbose, messages
+from minik8s.kubelet.cri.remote import _crio, _verbose, messages
 from minik8s.kubelet.cri.remote.connection import Connection, Deadline, Unimplemented
 from minik8s.kubelet.cri.remote.events import Seen, watch
 from minik8s.kubelet.cri.remote.images import PAUSE, RemoteImages
@@ -70,6 +70,7 @@ class RemoteRuntime:
         self._cgroup_root = f"{unit}/{self._cgroups.root}"
         self._systemd = False
         self._version = ("", "")
+        self._lowest_oom_score: int | None = None
         self._features = criapi.RuntimeFeatures()
         self._hide = hide
         self._pins = Pins(connection.endpoint)
@@ -78,6 +79,10 @@ class RemoteRuntime:
         self._tasks: list[asyncio.Task[None]] = []
 
     # The runtime itself
+
+    @property
+    def _is_crio(self) -> bool:
+        return self._version[0] == _crio.NAME
 
     async def start(self) -> None:
         """Connect, detect the runtime's network plugin, features and cgroup driver, and start the background tasks."""
@@ -89,6 +94,9 @@ class RemoteRuntime:
         self._uses_our_plugin = _verbose.uses_our_cni_plugin(status.info)
         runtime_namespace = await asyncio.to_thread(self._connection.network_namespace)
         self._moves_sandboxes = not self._uses_our_plugin and _is_other_network_namespace(runtime_namespace)
+        self._lowest_oom_score = await asyncio.to_thread(self._connection.lowest_oom_score)
+        if self._lowest_oom_score is not None:
+            logger.info("the runtime lacks CAP_SYS_RESOURCE: no oom_score_adj is below %d", self._lowest_oom_score)
         self._supports_cdi = _supports_cdi(*self._version, _verbose.config(status.info))
         default = next((h.features for h in status.runtime_handlers if not h.name), pb.RuntimeHandlerFeatures())
         self._features = criapi.RuntimeFeatures(
@@ -245,6 +253,8 @@ class RemoteRuntime:
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:
         if self._moves_sandboxes:
             await self._network.leave(pod_sandbox_id)
+        if self._is_crio:
+            await self._connection.kill_containers(pod_sandbox_id=pod_sandbox_id)
         await self._call_ignoring_not_found(pb.StopPodSandboxRequest(pod_sandbox_id=pod_sandbox_id))
         self._events.publish(pod_sandbox_id, pod_sandbox_id, "CONTAINER_STOPPED_EVENT")
 
@@ -321,7 +331,10 @@ class RemoteRuntime:
                 config=messages.container_config(final_config, pod_sandbox_id, sandbox_config, self._node, image),
                 sandbox_config=self._sandbox_config(sandbox_config),
             )
-            self._kill_as_group(request.config.linux.resources)
+            resources = request.config.linux.resources
+            self._kill_as_group(resources)
+            if self._lowest_oom_score is not None:  # runc would not start the container
+                resources.oom_score_adj = max(resources.oom_score_adj, self._lowest_oom_score)
             return (await self._connection.call(request)).container_id
 
         container_id = await self._pins.around(create, config.mounts)
@@ -385,6 +398,8 @@ class RemoteRuntime:
         return True
 
     async def remove_container(self, container_id: str) -> None:
+        if self._is_crio:
+            await self._connection.kill_containers(id=container_id)
         await self._call_ignoring_not_found(pb.RemoveContainerRequest(container_id=container_id))
         await self._pins.release(container_id)
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import _limits, _trials, dockerhost, remedies, scope
+from minik8s.cluster.host import _criruntime, _limits, _trials, dockerhost, remedies, scope
 from minik8s.cluster.host.networking import firewall, network
 from minik8s.cluster.host.remedies import Command
 from minik8s.cluster.progress import Progress
@@ -40,6 +40,8 @@ _USUAL_TASKS = 200
 #: Set to ``no`` to keep ``doctor`` from contacting the machine's nameservers and proxy.
 _NETWORK_VARIABLE = "MK8S_DOCTOR_NETWORK"
 _UNKNOWN = "none, because the cause is unknown"
+#: By CRI runtime, the program that loads images into it, and that program's package.
+_IMAGE_LOADERS = {"containerd": ("ctr", "containerd"), "cri-o": ("skopeo", "skopeo")}
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
 
@@ -500,19 +502,43 @@ def _containerd(host: Host) -> Finding | None:
     if not has_root():
         if spec.endpoint or not isinstance(spec.network, Rootless):
             cause = (
-                "a containerd of the machine needs root"
+                "a container runtime of the machine needs root"
                 if spec.endpoint
                 else "containerd needs root or a user namespace"
             )
             return Finding(cause, "no pod starts", "run the same command with sudo", fatal=True)
         if finding := _subordinate_ids(host):
             return finding._replace(lost="no pod starts on containerd", fatal=True)
-    programs = ("ctr",) if spec.endpoint else ("containerd", "ctr", "runc")
-    if missing := [name for name in programs if shutil.which(name) is None]:
-        lost = "images cannot be loaded" if spec.endpoint else "no pod starts"
+    if spec.endpoint:
+        return _runtime_of_the_machine(spec.endpoint)
+    if missing := [name for name in ("containerd", "ctr", "runc") if shutil.which(name) is None]:
         condition = f"{', '.join(missing)} not found"
         commands = remedies.installation("containerd")
-        return Finding(condition, lost, remedies.install("containerd"), not spec.endpoint, commands)
+        return Finding(condition, "no pod starts", remedies.install("containerd"), True, commands)
+    return None
+
+
+def _runtime_of_the_machine(endpoint: str) -> Finding | None:
+    try:
+        runtime = _criruntime.describe(endpoint)
+    except ClusterError as error:
+        return Finding(str(error), fix="start the runtime, or correct --container-runtime-endpoint", fatal=True)
+    if runtime.network_error:
+        fix = "install the CNI plugins, and put a network into /etc/cni/net.d"
+        if runtime.name == "cri-o":
+            fix = f"{fix}; if a file there ends in .conflist.disabled, drop that .disabled"
+        return Finding(f"{runtime.name} has no network ({runtime.network_error})", "no pod starts", fix)
+    loader, package = _IMAGE_LOADERS.get(runtime.name, ("", ""))
+    if loader and shutil.which(loader) is None:
+        lost = "images cannot be loaded, nor can pods use mk8s.local/host"
+        return Finding(f"{loader} not found", lost, remedies.install(package), commands=remedies.installation(package))
+    if runtime.missing_sandbox_image and not network.has_default_route():
+        setting = "pause_image" if runtime.name == "cri-o" else "sandbox_image"
+        return Finding(
+            f"{runtime.name} has to pull {runtime.missing_sandbox_image}, and this machine has no default route",
+            "no pod starts unless a mirror has it",
+            f'set {setting} = "mk8s.local/pause:1" in its configuration, and restart it',
+        )
     return None
 
 

@@ -34,7 +34,7 @@ _UNIT = """\
 [Unit]
 Description=minik8s cluster {name}
 Wants=network-online.target
-After=network-online.target docker.service {scope}
+After=network-online.target docker.service containerd.service crio.service {scope}
 {retry}\
 Type=oneshot
 RemainAfterExit=yes

@@ -1,4 +1,4 @@
-"""The CRI adapter against a fake that answers as the source of CRI-O 1.37 does with its defaults.
+"""The CRI adapter against a fake that answers as CRI-O does with its defaults.
 
 A sandbox then has no process. Its verbose status has only the OCI configuration, with the pinned namespaces.
 """
@@ -13,13 +13,24 @@ import pytest
 
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.remote import runtime as runtime_module
+from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import NamespaceMode, PodSandboxConfig, PodSandboxMetadata, RuntimeServiceError
+from minik8s.kubelet.cri.remote.purge import purge
+from minik8s.kubelet.criapi import (
+    ContainerConfig,
+    ContainerMetadata,
+    LinuxResources,
+    NamespaceMode,
+    PodSandboxConfig,
+    PodSandboxMetadata,
+    RuntimeServiceError,
+)
 from minik8s.kubelet.network.namespaces import entered
 from tests.security.wires import run
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "unshare", "nsenter")]
 
+ENDPOINT = "unix:///proc/self/cwd/crio.sock"
 METADATA = PodSandboxMetadata("web", "uid", "default")
 
 
@@ -29,6 +40,8 @@ class FakeCrio(grpc.GenericRpcHandler):
     def __init__(self, namespace):
         self.namespace = namespace
         self.config = None
+        self.container = None
+        self.is_running = False
 
     def service(self, details):
         name = details.method.rpartition("/")[2]
@@ -54,6 +67,27 @@ class FakeCrio(grpc.GenericRpcHandler):
     def RunPodSandbox(self, request):
         self.config = request.config
         return {"pod_sandbox_id": "s"}
+
+    def ImageStatus(self, request):
+        return {"image": {"id": "i"}}
+
+    def CreateContainer(self, request):
+        self.container = request.config
+        self.is_running = True
+        return {"container_id": "c"}
+
+    def ListContainers(self, request):
+        return {"containers": [{"id": "c", "state": pb.CONTAINER_RUNNING}] if self.is_running else []}
+
+    def StopContainer(self, request):
+        self.is_running &= request.timeout > 0  # it ignores SIGTERM
+        return {}
+
+    def StopPodSandbox(self, request):
+        assert not self.is_running, "CRI-O would wait for the container until the call's deadline"
+        return {}
+
+    RemoveContainer = StopPodSandbox
 
     def RemovePodSandbox(self, request):
         self.config = None
@@ -91,13 +125,13 @@ def pinned(own_network, tmp_path):
 async def crio(pinned, tmp_path, monkeypatch):
     """``(the fake, a runtime on a node with a network namespace of its own, its images)``."""
     monkeypatch.setattr(runtime_module, "_is_other_network_namespace", lambda _: True)
+    monkeypatch.setattr(Connection, "lowest_oom_score", lambda _: 0)
     monkeypatch.chdir(tmp_path)
     fake = FakeCrio(pinned)
     server = grpc.aio.server(handlers=[fake])
     server.add_insecure_port("unix:crio.sock")
     await server.start()
-    endpoint = "unix:///proc/self/cwd/crio.sock"
-    runtime, images = connect(endpoint, node_name="node", root_dir=str(tmp_path), pod_cidr="10.99.4.0/24")
+    runtime, images = connect(ENDPOINT, node_name="node", root_dir=str(tmp_path), pod_cidr="10.99.4.0/24")
     await runtime.start()
     yield fake, runtime, images
     await runtime.close()
@@ -138,7 +172,33 @@ async def test_a_runtime_that_shows_no_namespace_fails_with_that_reason(crio):
     assert fake.config is None
 
 
-async def test_loading_an_image_says_that_it_needs_containerd(crio):
-    _, _, images = crio
-    with pytest.raises(RuntimeServiceError, match=r"cri-o cannot load or tag images .* from a registry"):
-        await images.load("app.tar")
+async def run_container(runtime, **fields):
+    config = PodSandboxConfig(METADATA, network=NamespaceMode.NODE)
+    sandbox = await runtime.run_pod_sandbox(config)
+    await runtime.create_container(sandbox, ContainerConfig(ContainerMetadata("main"), "app:1", **fields), config)
+
+
+@pytest.mark.parametrize("step", ["stop the sandbox", "remove the container", "purge"])
+async def test_a_container_that_ignores_sigterm_is_killed_first(crio, tmp_path, step):
+    fake, runtime, _ = crio
+    await run_container(runtime)
+    if step == "purge":
+        assert await purge(ENDPOINT, str(tmp_path)) == []
+    else:
+        await (runtime.stop_pod_sandbox("s") if step == "stop the sandbox" else runtime.remove_container("c"))
+    assert not fake.is_running
+
+
+@pytest.mark.parametrize(("requested", "sent"), [(-997, 0), (1000, 1000)])
+async def test_no_oom_score_is_lower_than_the_runtime_may_set(crio, requested, sent):
+    fake, runtime, _ = crio
+    await run_container(runtime, resources=LinuxResources(oom_score_adj=requested))
+    assert fake.container.linux.resources.oom_score_adj == sent
+
+
+@pytest.mark.parametrize(("capabilities", "lowest"), [("000001fffeffffff", 5), ("000001ffffffffff", None)])
+def test_only_cap_sys_resource_lets_a_runtime_lower_oom_scores(tmp_path, monkeypatch, capabilities, lowest):
+    (tmp_path / "status").write_text(f"Name:\tcrio\nCapEff:\t{capabilities}\n")
+    (tmp_path / "oom_score_adj").write_text("5\n")
+    monkeypatch.setattr(Connection, "process_directory", lambda _: str(tmp_path))
+    assert Connection(ENDPOINT).lowest_oom_score() == lowest

@@ -313,10 +313,15 @@ class Archive:
         return {"digest": digest, "size": size}
 
 
+async def manifest_of(source: Archive | Registry, digest: str) -> bytes:
+    """Return the manifest with this digest, or the one for this machine if the digest is that of an index."""
+    _digest, data, _lacks_platform = await find_manifest(source.manifest, digest)
+    return data
+
+
 async def layers_of(source: Archive | Registry, digest: str, scratch: Path) -> dict[str, Blob]:
     """Return the layers of the image with this manifest digest, by diff id. ``scratch`` is a temporary directory."""
-    _digest, data, _lacks_platform = await find_manifest(source.manifest, digest)
-    described = manifest(data)
+    described = manifest(await manifest_of(source, digest))
     if described.config.size > MAX_DOCUMENT:
         raise InvalidImage(f"the image's configuration is larger than {MAX_DOCUMENT} bytes")
     with tempfile.TemporaryDirectory(dir=scratch) as folder:

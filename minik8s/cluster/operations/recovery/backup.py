@@ -70,7 +70,7 @@ def save(home: Home, file: Path, progress: Progress) -> None:
         is_rootless = isinstance(spec.network, Rootless)
         with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=is_rootless)
     if spec.runtime != "native":
-        progress.note(f"the images in {spec.runtime} are not in the backup")
+        progress.note(f"the images in {spec.endpoint or spec.runtime} are not in the backup")
 
 
 def check_target(home: Home, file: Path) -> None:

@@ -224,7 +224,9 @@ def _note_outdated_code(startup: Startup) -> bool:
 
 
 def _creation_message(spec: Spec, home: Home) -> str:
-    nodes = f"{_count_nodes(spec.nodes)}, {spec.runtime} runtime" if spec.nodes else "no nodes"
+    is_any_cri = spec.endpoint and spec.runtime == "containerd"  # it may be CRI-O
+    runtime = f"the runtime at {spec.endpoint}" if is_any_cri else f"{spec.runtime} runtime"
+    nodes = f"{_count_nodes(spec.nodes)}, {runtime}" if spec.nodes else "no nodes"
     hollow = f", {spec.hollow_nodes} hollow" if spec.hollow_nodes else ""
     return f"creating cluster {home.name}: {nodes}{hollow}, in {home.path}"
 
