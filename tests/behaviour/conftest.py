@@ -8,13 +8,12 @@ import pytest
 
 from minik8s.kubelet.network.namespaces import entered
 from tests.behaviour import denials
-from tests.behaviour.deployments import MARKS, SHAPES, STARTERS, Attached
-from tests.behaviour.differences import COMMANDS
+from tests.behaviour.deployments import MARKS, SHAPES, STARTERS, TESTED, Attached
 
 
 def pytest_generate_tests(metafunc):
     is_native_only = metafunc.definition.get_closest_marker("native_only") or metafunc.config.getoption("--mk8s-faults")
-    names = ["native"] if is_native_only else COMMANDS
+    names = ["native"] if is_native_only else TESTED
     needs = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl")]
     shapes = [pytest.param(SHAPES[name], id=name, marks=[*needs, *MARKS[name]]) for name in names]
     metafunc.parametrize("cluster", shapes, indirect=True, scope="session")

@@ -9,10 +9,11 @@ from unittest import mock
 import pytest
 import yaml
 
+from minik8s.cluster.state.home import Home
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.testing import Cluster
 from tests import cleanlogs
-from tests.e2e import compose_stack
+from tests.e2e import compose_stack, private_crio
 from tests.e2e.running import Running, plain_user
 
 #: Deployment -> the parameter of the ``cluster`` fixture. Tests elsewhere with the same one share the cluster.
@@ -21,6 +22,7 @@ SHAPES = {
     "rootless": {"deployment": "rootless"},
     "docker": {"nodes": 2, "runtime": "docker"},
     "containerd": {"nodes": 2, "runtime": "containerd"},
+    "crio": {"deployment": "crio"},
     "kubeadm": {"nodes": 2, "layout": "kubeadm"},
     "compose": {"deployment": "compose"},
 }
@@ -29,9 +31,12 @@ MARKS = {
     "rootless": [pytest.mark.long, pytest.mark.binary("unshare")],
     "docker": [pytest.mark.long, pytest.mark.docker],
     "containerd": [pytest.mark.long, pytest.mark.binary("containerd", "runc")],
+    "crio": [pytest.mark.long, pytest.mark.binary("runc", "skopeo")],
     "kubeadm": [pytest.mark.long],
     "compose": [pytest.mark.long, *compose_stack.MARKS],
 }
+#: The deployments that are tested. No package has CRI-O, so its tests exist only if a variable names its binary.
+TESTED = [name for name in SHAPES if name != "crio" or private_crio.BINARY]
 
 
 class Attached(Cluster):
@@ -49,6 +54,11 @@ class Attached(Cluster):
             super().__init__(context=context)
 
 
+def home_of(cluster: Cluster) -> Home:
+    """Return the folder of a cluster that does not run under Compose."""
+    return Home.at(cluster.folder) if isinstance(cluster, Attached) else cluster.home
+
+
 @contextlib.contextmanager
 def _rootless(folder: Path) -> Iterator[Cluster]:
     with plain_user() as prefix:
@@ -64,6 +74,21 @@ def _rootless(folder: Path) -> Iterator[Cluster]:
 
 
 @contextlib.contextmanager
+def _crio(folder: Path) -> Iterator[Cluster]:
+    with private_crio.private_crio() as crio:
+        running = Running(folder, "crio", crio.enter)
+        try:
+            running.up("--nodes", "2", "--container-runtime-endpoint", crio.endpoint)
+            with Attached(running.home.kubeconfig, crio.network) as cluster:
+                yield cluster
+            for log in running.home.logs.glob("*.log"):
+                cleanlogs.check(log.stem, log.read_text(errors="replace"))
+        finally:
+            running.down("--purge")
+        assert not crio.containers()
+
+
+@contextlib.contextmanager
 def _compose(folder: Path) -> Iterator[Cluster]:
     with compose_stack.fresh_clone(folder) as stack:
         stack.shell("docker compose up --wait")
@@ -72,4 +97,4 @@ def _compose(folder: Path) -> Iterator[Cluster]:
         stack.check_logs()
 
 
-STARTERS = {"rootless": _rootless, "compose": _compose}
+STARTERS = {"rootless": _rootless, "crio": _crio, "compose": _compose}

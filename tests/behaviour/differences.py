@@ -8,6 +8,7 @@ COMMANDS = {
     "rootless": "mk8s up",
     "docker": "sudo mk8s up --runtime docker",
     "containerd": "sudo mk8s up --runtime containerd",
+    "crio": "sudo mk8s up --container-runtime-endpoint unix:///run/crio/crio.sock",
     "kubeadm": "sudo mk8s up --layout kubeadm",
     "compose": "docker compose up",
 }
@@ -32,7 +33,7 @@ RELAYED_LOAD_BALANCERS = Difference(
 LOOPBACK_GATEWAYS = Difference("Gateways", "answer on their addresses", ("compose",), "answer on 127.0.0.1")
 INTERNAL_GATEWAYS = Difference("Gateways", "answer on their addresses", ("rootless",), "answer only inside the cluster")
 OWN_FILES = Difference("`hostPath`", "is a path of the machine", ("kubeadm",), "is in the node's own files")
-MACHINE_NETWORK = Difference("`hostNetwork`", "is the node's network", ("containerd",), "is the machine's")
+MACHINE_NETWORK = Difference("`hostNetwork`", "is the node's network", ("containerd", "crio"), "is the machine's")
 ABANDONED_EXECS = Difference("An `exec` whose client has left", "is killed", ("containerd",), "may remain, as upstream")
 CUT_ATTACH = Difference(
     "The output of `attach`", "arrives whole", ("containerd",), "may lose its last 32 KiB when the container exits"

@@ -6,7 +6,9 @@ from typing import Any
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
+from tests.behaviour.deployments import home_of
 from tests.behaviour.differences import MACHINE_NETWORK, NO_LIMITS
 from tests.behaviour.pods import http_get, node_address, output_of
 from tests.clients.pods import pod
@@ -65,7 +67,7 @@ def test_sidecars_probe_grace_resize_and_ephemeral_containers(
 @pytest.mark.binary("busybox")
 def test_host_network_pod_answers_on_its_nodes_address(cluster: Cluster, namespace: str, differs) -> None:
     node = node_address(cluster, "node-1")
-    address = cluster.own.spec.host_address if differs(MACHINE_NETWORK) else node
+    address = Spec.load(home_of(cluster)).host_address if differs(MACHINE_NETWORK) else node
     port = free_port()
     server = pod("host", f"cd /tmp; echo page >index.html; exec busybox httpd -f -p {address}:{port}")
     server["spec"] |= {"hostNetwork": True, "nodeName": "node-1"}

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.cluster.state.home import Home
+from tests.behaviour.deployments import home_of
 from tests.security import sockets
 
 
@@ -10,7 +10,8 @@ def test_listening_sockets_are_those_of_the_table(cluster, deployment_name):
     if deployment_name == "compose":
         found = sockets.of_engine(int(Path(cluster.network).parts[2]))
     else:
-        found = sockets.of_cluster(Home.at(cluster.folder) if deployment_name == "rootless" else cluster.home)
+        machine = int(Path(cluster.network).parts[2]) if deployment_name == "crio" else None
+        found = sockets.of_cluster(home_of(cluster), machine)
     api_port = int(cluster.url.rpartition(":")[2])
     assert (sockets.LOOPBACK, api_port) in {(each.place, each.port) for each in found}
     sockets.check(found)

@@ -137,6 +137,7 @@ def deployments() -> str:
     ]
     table = "\n".join(["| | On native | Differs on | There |", "|---|---|---|---|", *rows])
     introduction = f"`./mk8s test tests/behaviour` runs the same tests on each of these clusters:\n\n{started}"
+    introduction += "\n\nCRI-O is among them only if `MK8S_TEST_CRIO` is the path of its binary."
     title = "# Differences between the ways to run a cluster"
     parts = (title, NOTICE, introduction, "The tests allow these differences:", table)
     return "\n\n".join(parts) + "\n"
