@@ -17,10 +17,15 @@ from types import ModuleType
 from typing import Any, Union, cast
 
 #: Module -> the names that its library imports from it. A proxy cannot be compared or caught, so list no exception, and
-#: no constant that is used elsewhere. List no package. Measure the idle memory before adding a row.
+#: no constant that is used elsewhere. List no package whose modules need it. Measure the idle memory before adding one.
 _UNUSED = {
     "uvicorn.main": "Server main run",  # take Server from uvicorn.server
     "logging.config": "",  # uvicorn's; it brings pickle and socketserver
+    # Starlette's, for error pages, cookies and files.
+    "html": "escape",
+    "http.client": "",
+    "http.cookies": "",
+    "mimetypes": "guess_type",
     "google.protobuf.internal.python_message": "",  # the implementation for platforms without the C extension
     "fastapi.openapi.models": "APIKey APIKeyIn Example HTTPBase HTTPBearer OpenAPI OpenIdConnect SecurityBase",
     # It would create one of those models at import.

@@ -80,6 +80,12 @@ def page(name: str, token: str = fastapi.Depends(fastapi.security.OAuth2Password
 assert app.openapi()["components"]["securitySchemes"]
 assert b"python_info" in prometheus_client.generate_latest()
 assert uvicorn.Server(uvicorn.Config(app)).config.app is app
+page = fastapi.responses.FileResponse("page.html")
+page.set_cookie("name", "value")
+assert (page.media_type, page.headers["set-cookie"][:10]) == ("text/html", "name=value")
+assert fastapi.HTTPException(404).detail == "Not Found"
+import html.parser
+assert html.unescape(html.escape("<")) == "<"
 for name in lazyimport._UNUSED.keys() & sys.modules.keys():
     sys.modules[name].__loader__.load()
 """
