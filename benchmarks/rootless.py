@@ -71,7 +71,8 @@ def measure(mode, address, seconds):
 mode, *arguments = sys.argv[1:]
 if mode == "serve":
     serve(int(arguments[0]))
-print(measure(mode, (arguments[0], int(arguments[1])), float(arguments[2])))
+host = socket.gethostbyname(arguments[0])  # or each new connection would include a DNS query
+print(measure(mode, (host, int(arguments[1])), float(arguments[2])))
 """
 _PYTHON = ("python3", "-c", _PEER)
 #: Under pasta, the gateway's address leads to the machine.
