@@ -48,6 +48,7 @@ _NFT_MSG_GETCHAIN = 4
 _NFT_MSG_NEWRULE = 6
 _NFT_MSG_GETRULE = 7
 _NFT_MSG_DELRULE = 8
+_NFT_MSG_NEWOBJ = 18
 #: ``struct nfgenmsg``: family, version and resource ID. It starts every message.
 _NFGENMSG = struct.Struct("!BBH")
 
@@ -165,6 +166,12 @@ def dnat(ip: str, port: int) -> bytes:
     )
 
 
+def set_timeouts(policy: str) -> bytes:
+    """Give a new connection the conntrack timeouts of a :func:`close_wait_policy`."""
+    kind = _nft.number(_nft.NFTA_OBJREF_IMM_TYPE, _nft.NFT_OBJECT_CT_TIMEOUT)
+    return _nft.expression("objref", kind, _nft.text(_nft.NFTA_OBJREF_IMM_NAME, policy))
+
+
 # -- tables, chains and rules --
 
 
@@ -259,6 +266,18 @@ def _new_rule(chain: Chain, rule: bytes, flags: int, comment: str = "") -> _nft.
     return _NFT_MSG_NEWRULE, CREATE | flags, chain.family, values
 
 
+def close_wait_policy(chain: Chain, name: str, seconds: int) -> _nft.Change:
+    """Declare a timeout for half-closed TCP connections in the table of ``chain``. Other states keep theirs."""
+    values = _nft.text(_nft.NFTA_TABLE_NAME, chain.table) + _nft.text(_nft.NFTA_OBJ_NAME, name)
+    values += _nft.number(_nft.NFTA_OBJ_TYPE, _nft.NFT_OBJECT_CT_TIMEOUT)
+    values += _nft.nested(
+        _nft.NFTA_OBJ_DATA,
+        attribute(_nft.NFTA_CT_TIMEOUT_L4PROTO, bytes([_PROTOCOLS["tcp"]])),
+        _nft.nested(_nft.NFTA_CT_TIMEOUT_DATA, _nft.number(_nft.CTA_TIMEOUT_TCP_CLOSE_WAIT, seconds)),
+    )
+    return _NFT_MSG_NEWOBJ, CREATE, chain.family, values
+
+
 class Nftables(Netlink):
     """A netlink client for the nftables ruleset of the namespace in which it was opened. Each change is one atomic
     transaction.
@@ -296,11 +315,17 @@ class Nftables(Netlink):
         replies = self._dump(_NFT_MSG_GETRULE, family, name, f"list the rules of table {table}")
         return [_decode_rule(values) for _, values in replies]
 
-    def replace_table(self, chains: dict[Chain, list[bytes]], sets: Sequence[_nft.Change] = ()) -> None:
-        """Replace a table's whole content with these base chains, their rules, and the ``sets`` that those name."""
+    def replace_table(
+        self, chains: dict[Chain, list[bytes]], sets: Sequence[_nft.Change] = (), *, is_owned: bool = False
+    ) -> None:
+        """Replace a table's whole content with these base chains, their rules, and the ``sets`` or objects they name.
+
+        The kernel deletes an owned table when this client closes.
+        """
         [(family, table)] = {(chain.family, chain.table) for chain in chains}
         name = _nft.text(_nft.NFTA_TABLE_NAME, table)
-        create = (_NFT_MSG_NEWTABLE, CREATE, family, name)
+        flags = _nft.number(_nft.NFTA_TABLE_FLAGS, _nft.NFT_TABLE_F_OWNER) if is_owned else b""
+        create = (_NFT_MSG_NEWTABLE, CREATE, family, name + flags)
         changes = [create, (_NFT_MSG_DELTABLE, 0, family, name), create]  # deleting a missing table would fail
         changes += sets
         for chain, rules in chains.items():

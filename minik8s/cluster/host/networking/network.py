@@ -19,7 +19,7 @@ from typing import Any
 from minik8s.apimachinery import addresses, podnetworks
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import filesystem
-from minik8s.cluster.host.networking import edge, firewall, ipv6, packetfilter
+from minik8s.cluster.host.networking import edge, firewall, halfclosed, ipv6, packetfilter
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin
@@ -507,6 +507,7 @@ def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None =
 
 def _remove_filter(spec: Spec) -> None:
     firewall.revoke(spec)
+    halfclosed.release(spec.bridge)
     for program in (_PROGRAMS[version] for version in spec.families if spec.iptables):
         lines = []
         for table, jumps in packetfilter.jumps(spec).items():

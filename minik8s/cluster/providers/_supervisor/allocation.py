@@ -5,7 +5,7 @@ from dataclasses import replace
 from ipaddress import IPv4Network, ip_network
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import ipv6, network, overlaps, podsubnet, ports
+from minik8s.cluster.host.networking import halfclosed, ipv6, network, overlaps, podsubnet, ports
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Startup
@@ -44,12 +44,16 @@ def allocate(startup: Startup, reservations: Reservations, supervisor_pid: int) 
     spec.save(home)  # so that `down` finds whatever is made from here on
 
 
-def create_network(spec: Spec, home: Home) -> None:
+def create_network(spec: Spec, home: Home, progress: Progress) -> None:
     """Create the bridge and the nodes' namespaces. For a bridge in the machine's network, hold the machine's lock."""
     match spec.network:
         case HostBridge():
             network.ensure(spec, str(home.path))  # fails if another cluster has taken the saved subnet
             network.reserve(spec.slot, str(home.path))
+            try:
+                halfclosed.keep(spec.bridge, spec.families)
+            except OSError as error:
+                progress.note(halfclosed.describe_failure(error))
         case Rootless():
             from minik8s.cluster.host.networking import rootless
 

@@ -164,7 +164,7 @@ class Actions:
 
     def _create_network(self) -> None:
         with self._machine_lock:
-            allocation.create_network(self._spec, self._home)
+            allocation.create_network(self._spec, self._home, self._startup.progress)
 
     def _issue_certificates(self) -> None:
         plan = full_plan(self._spec, self._home)

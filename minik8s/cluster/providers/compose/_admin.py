@@ -5,6 +5,7 @@ It writes the kubeconfigs, runs the route controller, and reports when pods can 
 
 import argparse
 import asyncio
+import contextlib
 import os
 import signal
 import socket
@@ -25,7 +26,7 @@ from minik8s.cluster.providers.compose import (
     _staleimage,
 )
 from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig, write_own_kubeconfig
-from minik8s.cluster.providers.compose._network import RouteController
+from minik8s.cluster.providers.compose._network import RouteController, keep_half_closed
 from minik8s.componentbase import logs, process
 from minik8s.kubeclient import Client, Config, Informer
 from minik8s.kubeclient.informer import without_managed_fields
@@ -64,7 +65,11 @@ def run(options: argparse.Namespace) -> int:
         message = _NEXT_STEPS.format(nodes=options.nodes.replace(",", ", "), use=usage_hint)
         if options.cluster_cidr:
             message += "".join(f"Note: {problem}.\n" for problem in overlaps.from_admin(str(options.cluster_cidr)))
-        return process.run(_serve(options, content, message + _other_clone_note(options.pods / "project-directory")))
+        message += _other_clone_note(options.pods / "project-directory")
+        with contextlib.ExitStack() as stack:
+            if subnet := os.environ.get("CONTAINER_CIDR"):
+                message += keep_half_closed(stack, subnet)
+            return process.run(_serve(options, content, message))
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         _shutdown.clean_up(options.pods, exported, options.kubeconfig.read_bytes())

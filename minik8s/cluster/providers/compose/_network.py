@@ -7,7 +7,9 @@ routes, its fixed address and its service's name when it leaves the network, so 
 
 import asyncio
 import contextlib
+import errno
 import logging
+import os
 import socket
 import threading
 import time
@@ -17,9 +19,10 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Any, NoReturn
 
 from minik8s.apimachinery import podnetworks
-from minik8s.cluster.host.networking import edge
+from minik8s.cluster.host.networking import edge, halfclosed
 from minik8s.cluster.providers.compose import _containers
 from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.linux.rtnetlink import BOOT, LOCAL, Route, Rtnetlink
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.kubeclient import Informer
@@ -133,6 +136,23 @@ class RouteController:
                 for route in netlink.routes():
                     if route.protocol == _PROTOCOL and route.network not in next_hops:
                         netlink.delete_route(route)
+
+
+def keep_half_closed(stack: contextlib.ExitStack, subnet: str) -> str:
+    """Until ``stack`` closes, lengthen the timeout of the connections that the engine masquerades for ``subnet``.
+
+    Returns a note if that fails. Our parent is the engine's shim, and so in the network namespace of its bridges.
+    """
+    try:
+        with netns.entered(f"/proc/{os.getppid()}/ns/net"), Rtnetlink() as netlink:
+            indexes = {index for index, address in netlink.addresses() if str(address.network) == subnet}
+            bridge = next((link.name for link in netlink.links() if link.index in indexes), None)
+            if bridge is None:
+                raise OSError(errno.ENODEV, "the engine's bridge was not found")
+            halfclosed.keep_while_open(stack.enter_context(Nftables()), bridge)
+    except OSError as error:
+        return f"Note: {halfclosed.describe_failure(error)}.\n"
+    return ""
 
 
 def _member(container: dict[str, Any], network: str) -> _Member:

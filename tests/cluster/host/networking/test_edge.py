@@ -13,12 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.host.networking import network, rootless
+from minik8s.cluster.host.networking import halfclosed, network, rootless
 from minik8s.cluster.machines import routing, wireguard
-from minik8s.cluster.providers.compose import _node
+from minik8s.cluster.providers.compose import _network, _node
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.net import resolvconf
+from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "ip6tables-restore")]
 
@@ -142,6 +144,44 @@ def test_rootless_cluster_does_not_relay_to_unassigned_addresses(iptables: bool)
         assert reaches(node, "203.0.113.1"), "only the relay answers for this address"
         assert reaches(node, "10.80.0.1"), "the ranges of other clusters are outside too"
         assert [address for address in (SERVICE, POD) if reaches(node, address)] == []
+
+
+def half_closed_timeout(namespace: str, address: str) -> int:
+    """Half-close a new connection, and return for how many seconds the machine's conntrack will keep it."""
+    with inside(namespace):
+        client = socket.create_connection((address, PORT), timeout=60)
+
+    def entry() -> list[str] | None:
+        lines = Path("/proc/thread-self/net/nf_conntrack").read_text().splitlines()
+        wanted = {"CLOSE_WAIT", f"sport={client.getsockname()[1]}"}
+        return next((words for words in map(str.split, lines) if wanted <= set(words)), None)
+
+    with client:
+        client.shutdown(socket.SHUT_WR)
+        return int(eventually(entry, "conntrack has seen the half-close")[4])
+
+
+@pytest.mark.parametrize("outside", [OUTSIDE, OUTSIDE6])
+def test_only_the_clusters_half_closed_connections_are_kept_for_longer(outside: str) -> None:
+    with cluster(settings={"dual": True}) as node:
+        halfclosed.keep("mk8s0", [4, 6])
+        assert half_closed_timeout(node, outside) > 60 >= half_closed_timeout(MACHINE, outside)
+    assert not has_timeouts_table()
+
+
+def test_compose_keeps_half_closed_connections_only_while_admin_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "getppid", lambda: "thread-self")
+    with cluster() as node:
+        with contextlib.ExitStack() as stack:
+            assert "bridge was not found" in _network.keep_half_closed(stack, "10.98.0.0/24")
+            assert _network.keep_half_closed(stack, "10.64.0.0/24") == ""
+            assert half_closed_timeout(node, OUTSIDE) > 60
+        assert not has_timeouts_table()
+
+
+def has_timeouts_table() -> bool:
+    with Nftables() as netlink:
+        return any("timeouts" in chain.table for chain in netlink.chains())
 
 
 def test_wireguard_does_not_take_the_unreachable_route_for_one_of_its_own() -> None:
