@@ -3,6 +3,7 @@
 A filter on a TCP socket sees the TCP header first, and one on a raw socket the IP header.
 """
 
+import contextlib
 import ctypes
 import socket
 import struct
@@ -14,6 +15,9 @@ ADMITTED = 1 << 28
 
 _SO_ATTACH_FILTER = 26
 _SO_DETACH_FILTER = 27
+#: ``IP_MINTTL`` and ``IPV6_MINHOPCOUNT``, with their levels.
+_MIN_TTL = {socket.AF_INET: (socket.IPPROTO_IP, 21), socket.AF_INET6: (socket.IPPROTO_IPV6, 73)}
+_MAX_TTL = 255
 
 _LOAD_WORD = 0x20
 _LOAD_BYTE = 0x30
@@ -65,12 +69,17 @@ def drop_waiting_syns(listener: socket.socket) -> None:
 
 
 def mute(sock: socket.socket) -> None:
-    """Let a connection ignore all but a reset. Raises PermissionError on recent kernels, without ``CAP_NET_ADMIN``."""
-    _attach(sock, (_LOAD_BYTE, 0, 0, FLAGS_OFFSET), (_IF_ANY_BIT, 0, 1, RST), _PASS, _DROP)
+    """Let a connection ignore its peer's packets, but for a reset if that is allowed."""
+    try:
+        _attach(sock, (_LOAD_BYTE, 0, 0, FLAGS_OFFSET), (_IF_ANY_BIT, 0, 1, RST), _PASS, _DROP)
+    except PermissionError:  # recent kernels want CAP_NET_ADMIN. Anyone may demand a TTL that no peer has (RFC 5082).
+        sock.setsockopt(*_MIN_TTL[sock.family], _MAX_TTL)
 
 
 def unmute(sock: socket.socket) -> None:
-    sock.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
+    sock.setsockopt(*_MIN_TTL[sock.family], 0)
+    with contextlib.suppress(FileNotFoundError):  # it has no filter
+        sock.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
 
 
 def _attach(sock: socket.socket, *program: _Instruction) -> None:

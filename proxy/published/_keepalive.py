@@ -4,10 +4,10 @@ When one program sends a keepalive probe, the relay probes the other. While that
 not answer the first either. So the program's own settings decide when it gives up, and a connection without keepalive
 survives any outage.
 
-A program that has sent its FIN is probed too, because only that tells a closed socket from a half-closed one.
+A program that has sent its FIN is probed too, because only that tells a closed socket from a half-closed one. So is
+one that was ignored, which may have given up meanwhile.
 """
 
-import contextlib
 import socket
 import struct
 from typing import NamedTuple
@@ -20,7 +20,7 @@ CHECK_SECONDS = 1.0
 _HALF_CLOSED_MILLISECONDS = 15_000
 #: More than the kernel's clock tick, in which it counts a socket's ages.
 _TICK_MILLISECONDS = 20
-#: So many probes are a second apart. If the other program cannot be left to decide, the connection then ends.
+#: So many probes are a second apart.
 _QUICK_PROBES = 30
 #: The slower probes that follow outlast Linux's default of 9 probes in 675 seconds.
 _SLOW_PROBE_SECONDS = 8
@@ -45,11 +45,12 @@ class _Info(NamedTuple):
 class Peer:
     """What is known about the program at the far end of one socket."""
 
-    __slots__ = ("_segments_received", "_socket", "has_probed", "is_long_idle", "is_muted", "is_probed")
+    __slots__ = ("_segments_received", "_socket", "_was_muted", "has_probed", "is_long_idle", "is_muted", "is_probed")
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
         self._segments_received = 0
+        self._was_muted = False
         #: Whether it sent a probe before the last check.
         self.has_probed = False
         self.is_long_idle = False
@@ -71,30 +72,22 @@ class Peer:
         if self.is_probed and not is_silent:
             self.is_probed = False
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 0)
-            self._limit_retransmissions(0)
-        elif self.is_probed and other.is_muted:
-            self._pace(1 if info.unanswered_probes < _QUICK_PROBES else _SLOW_PROBE_SECONDS, _MAX_PROBES)
-        elif self.is_probed and info.retransmits:  # which take the place of the probes
-            self._limit_retransmissions(_QUICK_PROBES)
+        elif self.is_probed and info.unanswered_probes >= _QUICK_PROBES:
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _SLOW_PROBE_SECONDS)
 
     def probe_if_due(self, other: "Peer", *, has_ended: bool) -> None:
         """Have the kernel probe this peer, until a check finds that it answers. Call after the checks of both."""
-        is_due = other.has_probed or (has_ended and self.is_long_idle)
+        is_due = other.has_probed or self._was_muted or (has_ended and self.is_long_idle)
         if is_due and not self.is_probed and not self.is_muted:
             self.is_probed = True
-            self._pace(1, _QUICK_PROBES)
+            self._was_muted = False
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _MAX_PROBES)
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 1)  # last: it restarts the timer
 
-    def _pace(self, interval: int, count: int) -> None:
-        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, interval)
-        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, count)
-
-    def _limit_retransmissions(self, seconds: int) -> None:
-        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, seconds * 1000)
-
     def set_muted(self, is_muted: bool) -> None:
         if is_muted != self.is_muted:
-            with contextlib.suppress(PermissionError):  # see _QUICK_PROBES
-                (_filters.mute if is_muted else _filters.unmute)(self._socket)
-                self.is_muted = is_muted
+            (_filters.mute if is_muted else _filters.unmute)(self._socket)
+            self._was_muted = self.is_muted
+            self.is_muted = is_muted

@@ -26,6 +26,8 @@ NO_HOST = "192.0.2.9"
 NO_NETWORK = "198.51.100.1"
 #: Longer than a kernel keeps a closed socket (60 s), and than conntrack keeps a half-closed connection (120 s).
 SILENCE = 130
+#: Twice as long as :func:`keep_alive` takes to give up. Both are counted by the kernel, however slow the machine is.
+SHORT_SILENCE = 8
 DEADLINE = 240
 _BLOCK = os.urandom(1 << 16)
 
@@ -40,6 +42,7 @@ class Way:
     def __init__(self, clients, servers, host, ports=None):
         self._namespaces = {"client": clients, "server": servers}
         self.host = host
+        self.is_published = host == "127.0.0.1"
         self.ports = ports or TCP_PORTS | UDP_PORTS
         self._lock = threading.Lock()
         self._stack = contextlib.ExitStack()
@@ -342,14 +345,14 @@ def has_a_long_outage_without_keepalive(one, other):
 @_row_for_each_side(QUICK, "works")
 def probes_a_living_peer(one, other):
     keep_alive(one)
-    time.sleep(8)
+    time.sleep(SHORT_SILENCE)
     return converse(one, other)
 
 
 @_row_for_each_side(QUICK, "works")
 def probes_through_a_short_outage(one, other):
     keep_alive(one, count=100)
-    return _outage(other, one, 8)
+    return _outage(other, one, SHORT_SILENCE)
 
 
 def _probe_dead_peer(one, other):
@@ -361,8 +364,13 @@ def _probe_dead_peer(one, other):
 
 @_row(QUICK, "ETIMEDOUT")
 def caller_probes_a_dead_peer(way):
-    """The quick one of the next rows: inwards, they wait for a relay to give up."""
+    """This and the next are the quick ones of the rows below: inwards, those wait for Docker's proxy to give up."""
     return _probe_dead_peer(*way.pair())
+
+
+@_row(QUICK, "ETIMEDOUT")
+def callee_probes_a_dead_peer(way):
+    return _probe_dead_peer(*way.pair()[::-1])
 
 
 @_row_for_each_side(SLOW, "ETIMEDOUT")
@@ -381,11 +389,21 @@ def writes_to_a_dead_peer_with_keepalive(one, other):
     return read(one)
 
 
-@_row(SLOW, "ETIMEDOUT")
-def client_writes_once_to_a_dead_peer(way):
+def _client_of_dead_peer(way):
     client, server = way.pair()
     client.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 5000)
     cut_off(server)
+    return client
+
+
+@_row(QUICK, "ETIMEDOUT")
+def client_keeps_writing_to_a_dead_peer(way):
+    return _write_until_error(_client_of_dead_peer(way))
+
+
+@_row(SLOW, "ETIMEDOUT")
+def client_writes_once_to_a_dead_peer(way):
+    client = _client_of_dead_peer(way)
     client.sendall(b"?")
     client.settimeout(SILENCE)
     return read(client)
@@ -409,8 +427,9 @@ def sends_to_a_reader_that_stalls_for_long(one, other):
 # -- UDP --
 
 
-def _ask(way, address, tries=10):
+def _ask(way, address):
     """Send datagrams until one has an answer. Kernels limit the rate of their ICMP errors."""
+    tries = 5 if way.is_published else DEADLINE // 2  # there silence is expected, and waiting longer proves little
     client = way.client(socket.SOCK_DGRAM)
     client.setsockopt(socket.SOL_IP, 11, 1)  # IP_RECVERR: without it, only a closed port is reported
     client.connect(address)
@@ -424,7 +443,7 @@ def _ask(way, address, tries=10):
 
 @_row(QUICK, "ECONNREFUSED")
 def udp_closed_port(way):
-    return _ask(way, way.address("udp-closed"), tries=5)
+    return _ask(way, way.address("udp-closed"))
 
 
 @_row(QUICK, "EHOSTUNREACH")
@@ -451,6 +470,8 @@ def udp_keeps_boundaries(way):
 
 _OUTBOUND_ONLY = {
     caller_probes_a_dead_peer,
+    callee_probes_a_dead_peer,
+    client_keeps_writing_to_a_dead_peer,
     unreachable_host,
     unreachable_network,
     udp_unreachable_host,

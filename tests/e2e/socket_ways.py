@@ -39,8 +39,6 @@ _PUBLISHED = {
 }
 #: The relay has acknowledged the data, so the client has nothing to time out.
 _RELAYED = {"client_writes_once_to_a_dead_peer": "hangs"}
-#: Conntrack on the machine forgets a half-closed connection after a minute.
-_MASQUERADED = {"client_half_closes_before_long_silence": "request EOF, hangs"}
 #: Docker's proxy turns each failure into a close, answers keepalive probes, and sends its own.
 _DOCKER_PROXY = {
     "client_resets": "bye EOF",
@@ -49,25 +47,15 @@ _DOCKER_PROXY = {
     "server_closes_with_unread_data": "EOF",
     "client_probes_a_dead_peer": "EOF",
     "server_probes_a_dead_peer": "EOF",
-    "client_writes_once_to_a_dead_peer": "EOF",
     "client_writes_to_a_dead_peer_with_keepalive": "EOF",
     "server_writes_to_a_dead_peer_with_keepalive": "hangs",
-    "server_has_a_long_outage_without_keepalive": "hangs",
 }
-
-
-def _unmuted(side):
-    """Return the rows of a side whose probes the relay must answer, because it may not filter that socket."""
-    return dict.fromkeys([f"{side}_probes_a_dead_peer", f"{side}_writes_to_a_dead_peer_with_keepalive"], "ECONNRESET")
-
 
 #: Deployment and way -> row -> its result, where that is not the machine's. docs/reference/host.md has them all.
 DIFFERENCES = {
-    ("root", "out"): _MASQUERADED,
-    ("rootless", "out"): _RELAYED | _unmuted("server"),
-    ("rootless", "in"): _RELAYED | _PUBLISHED | _unmuted("client"),
-    ("compose", "out"): _MASQUERADED,
-    ("compose", "in"): _PUBLISHED | _DOCKER_PROXY,
+    ("rootless", "out"): _RELAYED,
+    ("rootless", "in"): _RELAYED | _PUBLISHED,
+    ("compose", "in"): _RELAYED | _PUBLISHED | _DOCKER_PROXY,
 }
 
 

@@ -21,6 +21,7 @@ from minik8s.componentbase.linux import netns
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.proxy.published import _filters, _keepalive, _udp, egress
 from minik8s.proxy.published.network import Network
+from tests.e2e.socket_table import outcome, read
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore")]
@@ -146,6 +147,18 @@ def test_keepalive_notices_a_dead_peer(tcp, monkeypatch):
         _filters.mute(server)
         with pytest.raises(OSError, match="Connection timed out"):
             client.recv(1)
+
+
+def test_a_server_that_returns_learns_that_its_client_has_timed_out(tcp, monkeypatch):
+    monkeypatch.setattr(_keepalive, "CHECK_SECONDS", 0.1)
+    client = tcp(NODE)
+    with connect(client, tcp(MACHINE, FIRST)) as server:
+        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 500)
+        _filters.mute(server)
+        eventually(lambda: outcome(client.send, b"?") == "ETIMEDOUT", "the client gives up, without a reset")
+        _filters.unmute(server)
+        server.settimeout(60)
+        assert read(server).endswith("ECONNRESET")
 
 
 def exchange(client, server, data=b"request", destination=None):
