@@ -40,6 +40,17 @@ def _is_pod_link(link: Link, bridge: Link) -> bool:
     return link.master in (0, bridge.index) and _LINK.fullmatch(link.name) is not None
 
 
+async def _delete_link(name: str) -> None:
+    """Delete a link in a thread. The kernel waits some 25 ms for each, but can do so for several at once."""
+    netlink = Rtnetlink()  # the thread may be in another network namespace
+
+    def delete() -> None:
+        with netlink:
+            netlink.delete_link(name)
+
+    await asyncio.shield(asyncio.get_running_loop().run_in_executor(None, delete))
+
+
 class PodNetwork:
     """Attaches sandboxes to the built-in pod network and detaches them.
 
@@ -193,10 +204,12 @@ class PodNetwork:
 
     async def detach(self, sandbox: str) -> None:
         """Remove a sandbox's link, address and hostPorts, if it is attached."""
-        if self._netlink is None or self._ipam is None:
+        ipam = self._ipam
+        if self._netlink is None or ipam is None:
             return
-        self._netlink.delete_link(link_name(sandbox))
-        self._ipam.release(sandbox)
+        if self._netlink.link(link_name(sandbox)) is not None:
+            await _delete_link(link_name(sandbox))
+        ipam.release(sandbox)
         async with self._lock:
             await self._ports.remove(sandbox)
 
@@ -204,13 +217,13 @@ class PodNetwork:
         """Release the addresses and links of sandboxes that are not in ``living``, such as those left by a crash."""
         if self._netlink is None or self._ipam is None or self._bridge is None:
             return
+        names = {link_name(sandbox) for sandbox in living}
+        for link in self._netlink.links():  # before anything is awaited, since a new sandbox is not in ``living``
+            if _is_pod_link(link, self._bridge) and link.name not in names:
+                self._netlink.delete_link(link.name)
         for owner in set(self._ipam.owners()) | set(self._ports.sandboxes):
             if owner not in living:
                 await self.detach(owner)
-        names = {link_name(sandbox) for sandbox in living}
-        for link in self._netlink.links():
-            if _is_pod_link(link, self._bridge) and link.name not in names:
-                self._netlink.delete_link(link.name)
 
     def close(self) -> None:
         if self._netlink is not None:

@@ -5,6 +5,7 @@ import os
 import re
 import socket
 import subprocess
+import threading
 from ipaddress import IPv4Interface, IPv4Network
 from pathlib import Path
 from typing import Any
@@ -79,6 +80,25 @@ async def test_detach_removes_the_pod_link_and_address(network: PodNetwork, name
     with Rtnetlink() as netlink:
         assert netlink.link(link_name("pod")) is None
     assert "8080" not in iptables("nat")
+
+
+async def test_the_links_of_several_pods_are_deleted_at_once(
+    network: PodNetwork, namespaces: Namespaces, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in ("one", "two"):
+        await network.attach(name, namespaces.new(), [])
+    both = threading.Barrier(2, timeout=60)
+    delete_link = Rtnetlink.delete_link
+
+    def delete_together(netlink: Rtnetlink, name: str) -> bool:
+        both.wait()
+        return delete_link(netlink, name)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Rtnetlink, "delete_link", delete_together)
+        await asyncio.gather(network.detach("one"), network.detach("two"))
+    with Rtnetlink() as netlink:
+        assert [netlink.link(link_name(name)) for name in ("one", "two")] == [None, None]
 
 
 def change_nat(*arguments: str) -> None:
