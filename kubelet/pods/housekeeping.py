@@ -16,9 +16,9 @@ from minik8s.kubelet.volumes.manager import TearDownFailure, VolumeManager
 
 log = logging.getLogger(__name__)
 
-_SECONDS = 30.0
-_RETRY = Backoff(1.0, cap=_SECONDS)  # for a volume whose driver has not registered yet
-_GRACE = 30.0
+_PERIOD_SECONDS = 30.0
+_RETRY = Backoff(1.0, cap=_PERIOD_SECONDS)  # for a volume whose driver has not registered yet
+_GRACE_SECONDS = 30.0
 
 
 class Housekeeping:
@@ -50,26 +50,29 @@ class Housekeeping:
         delays = _RETRY.delays()
         while True:
             all_released = await self.clean_up_orphans()
-            await asyncio.sleep(_SECONDS if all_released else next(delays))
+            await asyncio.sleep(_PERIOD_SECONDS if all_released else next(delays))
             delays = _RETRY.delays() if all_released else delays
 
     async def clean_up_orphans(self) -> bool:
         """Remove all orphaned pods, and return whether all their volumes and devices were released."""
-        known = self._known
         cache = self._cache
-        orphans = {uid for uid in cache.pods() if uid and uid not in known} - self._removing
+        orphans = {uid for uid in cache.pods() if uid and uid not in self._known} - self._removing
         await asyncio.gather(*(self._remove_orphan(uid, cache.pod(uid)) for uid in orphans))
-        leftover_uids = [path.name for path in self._layout.pods.iterdir() if path.name not in {*known, *cache.pods()}]
+        leftover_uids = [path.name for path in self._layout.pods.iterdir() if not self._is_present(path.name)]
         results = [await self._remove_directory(uid) for uid in leftover_uids]
-        results.append(await self._devices.release_orphans({*known, *cache.pods()}))
+        results.append(await self._devices.release_orphans({*self._known, *cache.pods()}))
         results.append(await self._volumes.claims.csi.unstage())
         self._layout.make()  # a pod that mounts /var/log may have emptied it
         containers = [container for uid in cache.pods() if uid for container in cache.pod(uid).containers]
         loglinks.sync(self._layout, containers)
         for path in self._layout.logs.iterdir():
-            if path.name.rpartition("_")[2] not in {*known, *cache.pods()}:
+            if not self._is_present(path.name.rpartition("_")[2]):
                 await remove_logs(path)
         return all(results)
+
+    def _is_present(self, uid: str) -> bool:
+        """Return whether a pod has a worker, a sandbox or a container."""
+        return uid in self._known or uid in self._cache.pods()
 
     async def _remove_directory(self, uid: str) -> bool:
         try:
@@ -84,7 +87,7 @@ class Housekeeping:
         log.info("pod %s is orphaned: removing its %d sandbox(es)", uid, len(observed.sandboxes))
         self._removing.add(uid)
         try:
-            await self._stopper.stop_all(None, observed, _GRACE)
+            await self._stopper.stop_all(None, observed, _GRACE_SECONDS)
             await self._stopper.stop_sandboxes(observed)
             await self._stopper.remove(self._cache.pod(uid))
         except RuntimeServiceError as error:
