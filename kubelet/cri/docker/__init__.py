@@ -4,9 +4,9 @@ A sandbox is a pause container (``--network none --ipc shareable``) that is atta
 native one; the pod's containers share its network and IPC namespaces. All objects carry cri-dockerd's labels and the
 node's own, so several nodes can share one engine.
 
-Calls use the ``docker`` package in threads (:mod:`.engine`). Long-lived streams (logs, events, exec, attach) run on
-the event loop (:mod:`.streams`), to avoid a thread for each. Read :mod:`.runtime` first, then its parts:
-:mod:`._sandboxes`, :mod:`._containers` and :mod:`._watcher`.
+Calls use the ``docker`` package in threads (:mod:`.engine`). Long-lived streams (logs, events, exec, attach) and
+inspections of containers run on the event loop (:mod:`.streams`), so that they need no thread. Read
+:mod:`.runtime` first, then its parts: :mod:`._sandboxes`, :mod:`._containers` and :mod:`._watcher`.
 
 Podman serves the same API, except for what :mod:`._podman` does through its own.
 

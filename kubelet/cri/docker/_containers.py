@@ -70,8 +70,8 @@ class Containers:
         if await self.signal(container_id, "SIGKILL") and not await self.wait_for_exit(container_id, _KILL_SECONDS):
             raise RuntimeServiceError(f"container {container_id[:12]} is still running after SIGKILL")
 
-    async def wait_for_exit(self, container_id: str, seconds: float) -> bool:
-        """Return whether a container exits, or is gone, within ``seconds``."""
+    async def wait_for_exit(self, container_id: str, seconds: float | None) -> bool:
+        """Return whether a container exits, or is gone, within ``seconds``. None waits without a limit."""
         try:
             async with asyncio.timeout(seconds):
                 stream = await request(self._engine.endpoint, "POST", f"/containers/{container_id}/wait")

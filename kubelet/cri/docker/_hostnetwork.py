@@ -41,7 +41,7 @@ async def wait_joined(engine: Engine, sandbox_id: str) -> None:
     """Wait until a started sandbox is in the node's network namespace. Raises :class:`RuntimeServiceError`."""
     try:
         async with asyncio.timeout(_JOIN_SECONDS):
-            while (state := (await engine.call("inspect_container", sandbox_id))["State"])["Running"]:
+            while (state := (await engine.inspect(sandbox_id))["State"])["Running"]:
                 if has_joined(state["Pid"]):
                     return
                 await asyncio.sleep(_POLL_SECONDS)

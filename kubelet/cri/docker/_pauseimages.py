@@ -22,17 +22,21 @@ class PauseImages:
     async def ensure(self, *, joins_network: bool = False) -> dict[str, Any]:
         """Return a pause container's ``Image`` and ``Entrypoint``, after pulling or building a missing image.
 
+        The image is given by its id, since the engine resolves a name anew whenever it lists the container.
         Only our own program can join the node's network, so ``joins_network`` overrides a custom image.
         """
         if self._custom and not joins_network:
-            if await self._images.image_status(self._custom) is None:
-                await self._images.pull_image(self._custom)
-            return {"Image": self._custom}
-        image = _HOST_NETWORK_IMAGE if joins_network else pause.DEFAULT_IMAGE
+            found = await self._images.image_status(self._custom)
+            return {"Image": found.id if found else await self._images.pull_image(self._custom)}
+        name = _HOST_NETWORK_IMAGE if joins_network else pause.DEFAULT_IMAGE
         async with self._lock:
-            if await self._images.image_status(image) is None:
-                architecture = (await self._engine.call("version"))["Arch"]
-                data = pause.image_tar(architecture, joins_namespace=joins_network)
-                await self._engine.call("import_image_from_data", data, repository=image)
+            found = await self._images.image_status(name)
+            image_id = found.id if found else await self._build(name, joins_network)
         arguments = [_hostnetwork.NAMESPACE] if joins_network else []
-        return {"Image": image, "Entrypoint": ["/pause", *arguments]}
+        return {"Image": image_id, "Entrypoint": ["/pause", *arguments]}
+
+    async def _build(self, name: str, joins_network: bool) -> str:
+        architecture = (await self._engine.call("version"))["Arch"]
+        data = pause.image_tar(architecture, joins_namespace=joins_network)
+        await self._engine.call("import_image_from_data", data, repository=name)
+        return str((await self._engine.call("inspect_image", name))["Id"])

@@ -63,7 +63,7 @@ class Sandboxes:
     async def _adopt_sandbox(self, sandbox_id: str) -> None:
         """Restore the network of an earlier kubelet's sandbox, or kill the sandbox so that its pod gets a new one."""
         try:
-            details = await self._engine.call("inspect_container", sandbox_id)
+            details = await self._engine.inspect(sandbox_id)
             if not (self._sandbox_dir(sandbox_id) / "resolv.conf").exists():
                 raise RuntimeServiceError("it was never set up completely")
             if details["HostConfig"]["NetworkMode"] == "host":
@@ -104,7 +104,7 @@ class Sandboxes:
         await self._engine.call_if_wanted("start", sandbox_id)
         ip = ""
         if config.network is not NamespaceMode.NODE:
-            details = await self._engine.call("inspect_container", sandbox_id)
+            details = await self._engine.inspect(sandbox_id)
             if self.network is None:
                 ip = objects.address(details)
             else:
@@ -114,7 +114,7 @@ class Sandboxes:
         self._write_pod_files(sandbox_id, config, ip)
 
     async def status(self, sandbox_id: str) -> criapi.PodSandboxStatus:
-        details = await self._engine.call("inspect_container", sandbox_id)
+        details = await self._engine.inspect(sandbox_id)
         labels, annotations = objects.given(details["Config"]["Labels"])
         metadata = criapi.PodSandboxMetadata(**orjson.loads(details["Config"]["Labels"][objects.METADATA]))
         ready = details["State"]["Status"] == "running"

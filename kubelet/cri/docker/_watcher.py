@@ -108,11 +108,16 @@ class Watcher:
     async def start_log_pump(self, container_id: str, details: dict[str, Any] | None = None) -> None:
         if container_id in self._pumps:
             return
-        config = (details or await self._engine.call("inspect_container", container_id))["Config"]
+        config = (details or await self._engine.inspect(container_id))["Config"]
         log = config["Labels"].get(objects.LOG_PATH, "")
         if log:
             self._pumps[container_id] = LogPump(
-                self._engine.endpoint, container_id, log, self._log_limits, tty=config["Tty"]
+                self._engine.endpoint,
+                container_id,
+                log,
+                self._log_limits,
+                tty=config["Tty"],
+                follows_to_end=self._engine.follows_logs_to_end,
             )
 
     async def stop_log_pump(self, container_id: str) -> None:

@@ -5,12 +5,13 @@ import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import IO, Any
+from urllib.parse import quote
 
 import docker
 import orjson
 
 from minik8s.kubelet import _unwanted
-from minik8s.kubelet.cri.docker.streams import EngineStream, request
+from minik8s.kubelet.cri.docker.streams import EngineStream, get_json, request
 from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
 
@@ -89,6 +90,11 @@ class Engine:
         recent = _major_minor(self.api_version) >= (1, 44) and _major_minor(self.kernel_version) >= (5, 12)
         return recent and not self.is_podman
 
+    @property
+    def follows_logs_to_end(self) -> bool:
+        """Whether a followed log is complete when it ends. Before Docker 23, its last entries may be missing."""
+        return _major_minor(self.api_version) >= (1, 42) and not self.is_podman
+
     async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
         if self._threads is None:
             raise RuntimeServiceError("the connection to the Docker engine is not open")
@@ -120,18 +126,16 @@ class Engine:
         except (docker.errors.DockerException, OSError) as error:  # its HTTP client's errors are OSErrors
             raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {error}") from error
 
+    async def inspect(self, container_id: str, **query: str) -> dict[str, Any]:
+        """Inspect a container on the event loop, so that the answer does not wait for other pods' starts."""
+        if self._threads is None:
+            raise RuntimeServiceError("the connection to the Docker engine is not open")
+        path = f"/v{self.api_version}/containers/{quote(container_id, safe='')}/json"
+        return await get_json(self.endpoint, path, query)
+
     async def writable_layer_size(self, container_id: str) -> int:
         """Return a container's ``SizeRw``, as cri-dockerd does. The engine walks the layer to answer."""
-        path = f"/v{self.api_version}/containers/{container_id}/json"
-        try:
-            async with asyncio.timeout(_TIMEOUT_SECONDS):
-                stream = await request(self.endpoint, "GET", path, {"size": "true"})  # the package lacks this option
-                try:
-                    details = orjson.loads(b"".join([data async for data in stream.body()]))
-                finally:
-                    stream.close()
-        except (OSError, EOFError, ValueError) as error:  # includes TimeoutError
-            raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {error!r}") from error
+        details = await self.inspect(container_id, size="true")
         size = int(details.get("SizeRw") or 0)
         if size < 0:
             raise RuntimeServiceError("the Docker engine's storage driver failed; see the engine's log")

@@ -3,12 +3,30 @@
 import asyncio
 import io
 import os
-from typing import Any
+from typing import Any, NamedTuple
 
 from minik8s.componentbase.formats.imagereference import InvalidReference, parse
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import host, hostimage, replaced
+
+
+def _digests(entry: dict[str, Any]) -> list[str]:
+    return [digest for digest in entry.get("RepoDigests") or [] if not digest.startswith("<none>")]
+
+
+def _pullable_id(image_id: str, details: dict[str, Any]) -> str:
+    digests = _digests(details)
+    return f"docker-pullable://{digests[0]}" if digests else f"docker://{image_id}"
+
+
+class _ContainerImage(NamedTuple):
+    """All that a new container needs of its image, from one inspection. See the methods with these names."""
+
+    id: str
+    pullable_id: str
+    config: dict[str, Any]
+    own_program_paths: list[str] | None
 
 
 class DockerImages:
@@ -31,9 +49,8 @@ class DockerImages:
     @staticmethod
     def _image(entry: dict[str, Any]) -> Image:
         tags = [tag for tag in entry.get("RepoTags") or [] if tag != "<none>:<none>"]
-        digests = [digest for digest in entry.get("RepoDigests") or [] if not digest.startswith("<none>")]
         user = (entry.get("Config") or {}).get("User") or ""
-        return Image(entry["Id"], tags, digests, entry["Size"], user)
+        return Image(entry["Id"], tags, _digests(entry), entry["Size"], user)
 
     def engine_name(self, image: str) -> str:
         """Return the image name to pass to the engine: ``$MK8S_HOST_IMAGE``, if set, in place of ``mk8s.local/host``;
@@ -47,13 +64,23 @@ class DockerImages:
 
     async def image_config(self, image: str) -> dict[str, Any]:
         """Return what an image sets for its containers; empty if the engine lacks it."""
-        return (await self._find(self.engine_name(image)) or {}).get("Config") or {}
+        return (await self.for_container(image)).config
 
     async def pullable_id(self, image_id: str) -> str:
         """Return a container status's ``imageID`` as cri-dockerd does: by repository and digest, if it has those."""
-        details = await self._find(image_id)
-        digests = self._image(details).repo_digests if details else []
-        return f"docker-pullable://{digests[0]}" if digests else f"docker://{image_id}"
+        return _pullable_id(image_id, await self._find(image_id) or {})
+
+    async def for_container(self, image: str) -> _ContainerImage:
+        """Inspect a new container's image. The fields are empty if the engine lacks it."""
+        details = await self._inspect(image) or {}
+        image_id = details.get("Id", "")
+        config = details.get("Config") or {}
+        own_paths: list[str] | None = None
+        if image in hostimage.NAMES:
+            own_paths = None if self._stand_in else []
+        elif hostimage.is_built_on_host(details.get("RepoTags") or []):
+            own_paths = hostimage.own_paths(config.get("Labels"))
+        return _ContainerImage(image_id, _pullable_id(image_id, details), config, own_paths)
 
     async def _inspect(self, image: str) -> dict[str, Any] | None:
         if image in hostimage.NAMES and not self._stand_in:
@@ -90,15 +117,7 @@ class DockerImages:
         Return None if they do not. Otherwise return the paths inside those directories that the image provides
         itself (possibly none).
         """
-        if image in hostimage.NAMES:
-            if self._stand_in:
-                return None
-            await self._ensure_host_image()
-            return []
-        details = await self._find(image)
-        if details is None or not hostimage.is_built_on_host(details.get("RepoTags") or []):
-            return None
-        return hostimage.own_paths((details.get("Config") or {}).get("Labels"))
+        return (await self.for_container(image)).own_program_paths
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         try:

@@ -8,11 +8,12 @@ import logging
 import os
 import re
 from collections.abc import AsyncIterator
+from itertools import takewhile
 from pathlib import Path
 
 from minik8s.componentbase.backoff import Backoff
 from minik8s.kubelet.cri.docker.objects import nanoseconds
-from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, frames, request
+from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, get_json, request, split_frames
 from minik8s.kubelet.cri.shim.log import MAX_LINE, RotatingFile
 from minik8s.kubelet.criapi import LogLimits, NotFound, RuntimeServiceError
 from minik8s.kubelet.logfiles import rotated
@@ -23,6 +24,9 @@ _TAIL_BYTES = 1 << 17
 _BACKOFF = Backoff(1.0, cap=30.0)
 _TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\dT\S+ ")
 _STREAMS = {1: b"stdout", 2: b"stderr"}
+
+#: A stream number, and ``TIME MESSAGE``.
+_Frame = tuple[int, bytes]
 
 
 def last_written(path: Path) -> tuple[str, int]:
@@ -69,29 +73,53 @@ def entry(stream: int, payload: bytes) -> tuple[str, bytes]:
     )
 
 
-async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[tuple[int, bytes]]:
+async def _lines(batches: AsyncIterator[list[bytes]]) -> AsyncIterator[list[_Frame]]:
     """Split unframed TTY output into log entries: one per line, or per 16 KiB of a longer line."""
     rest = b""
-    async for data in chunks:
-        *lines, rest = (rest + data).split(b"\n")
-        for line in lines:
-            yield 1, line + b"\n"
-        while len(rest) > MAX_LINE:
-            yield 1, rest[:MAX_LINE]
-            rest = rest.partition(b" ")[0] + b" " + rest[MAX_LINE:]  # every part has the time of its beginning
+    async for pieces in batches:
+        found = []
+        for data in pieces:
+            *lines, rest = (rest + data).split(b"\n")
+            found += [line + b"\n" for line in lines]
+            while len(rest) > MAX_LINE:
+                found.append(rest[:MAX_LINE])
+                rest = rest.partition(b" ")[0] + b" " + rest[MAX_LINE:]  # every part has the time of its beginning
+        yield [_terminal_frame(line) for line in found]
     if rest:
-        yield 1, rest
+        yield [_terminal_frame(rest)]
+
+
+def _terminal_frame(line: bytes) -> _Frame:
+    """With a terminal there are no stream numbers, but only the container's lines have a timestamp."""
+    return 1 if _TIMESTAMP.match(line) else ENGINE_ERRORS, line
+
+
+def _is_output(frame: _Frame) -> bool:
+    return frame[0] != ENGINE_ERRORS
+
+
+async def _frames(batches: AsyncIterator[list[bytes]]) -> AsyncIterator[list[_Frame]]:
+    rest = b""
+    async for pieces in batches:
+        complete, rest = split_frames(b"".join((rest, *pieces)))
+        yield complete
 
 
 class LogPump:
-    """Copies one container's log to its CRI log file, in a background task, until the log ends."""
+    """Copies one container's log to its CRI log file, in a background task, until the log ends.
 
-    def __init__(self, endpoint: str, container: str, path: str, limits: LogLimits, *, tty: bool) -> None:
+    ``follows_to_end`` is :attr:`Engine.follows_logs_to_end`. Without it, the engine reads the log a second time.
+    """
+
+    def __init__(
+        self, endpoint: str, container: str, path: str, limits: LogLimits, *, tty: bool, follows_to_end: bool = False
+    ) -> None:
         self._endpoint = endpoint
         self._container = container
         self._path = Path(path)
         self._limits = limits
         self._tty = tty
+        self._follows_to_end = follows_to_end
         #: The last timestamp copied and the number of entries that have it. Podman's are whole seconds, so the file's
         #: tail may not hold all of those entries.
         self._position: tuple[str, int] | None = None
@@ -119,9 +147,12 @@ class LogPump:
             try:
                 if not self._has_exited:
                     await self._follow()
-                # Engines before 23 end a followed log without its last entries when the container ends at once.
-                await self._copy(follow=False)
-                return
+                if not self._follows_to_end:
+                    await self._copy(follow=False)
+                    return
+                details = await get_json(self._endpoint, f"/containers/{self._container}/json")
+                if not details["State"]["Running"]:  # an engine that shuts down ends the log too
+                    return
             except NotFound:
                 return
             except (RuntimeServiceError, OSError, asyncio.IncompleteReadError) as error:
@@ -160,17 +191,25 @@ class LogPump:
         """Append the engine's log entries to ``file``, except for the first ``skip`` with the timestamp ``last``."""
         stream = await request(self._endpoint, "GET", f"/containers/{self._container}/logs", query)
         try:
-            pieces = _lines(stream.body()) if self._tty else frames(stream.body())
-            async for stream_number, payload in pieces:
-                # With a terminal there are no stream numbers, but only the container's lines have a timestamp.
-                if stream_number == ENGINE_ERRORS or not _TIMESTAMP.match(payload):
-                    raise RuntimeServiceError(f"the Docker engine reports: {payload.decode(errors='replace').strip()}")
-                time, line = entry(stream_number, payload)
-                if skip and time == last:
-                    skip -= 1
-                    continue
-                file.append(line)
-                latest, count = self._position or ("", 0)
-                self._position = (time, count + 1 if time == latest else 1)
+            async for frames in (_lines if self._tty else _frames)(stream.batches()):
+                entries = [entry(number, payload) for number, payload in takewhile(_is_output, frames)]
+                errors = frames[len(entries) :]
+                if skip:
+                    copied = {*[index for index, (time, _) in enumerate(entries) if time == last][:skip]}
+                    entries = [each for index, each in enumerate(entries) if index not in copied]
+                    skip -= len(copied)
+                if entries:
+                    self._append(file, entries)
+                if errors:
+                    text = errors[0][1].decode(errors="replace").strip()
+                    raise RuntimeServiceError(f"the Docker engine reports: {text}")
         finally:
             stream.close()
+
+    def _append(self, file: RotatingFile, entries: list[tuple[str, bytes]]) -> None:
+        """Write entries with one call, and move the position behind them."""
+        times, lines = zip(*entries, strict=True)
+        file.append(b"".join(lines))
+        latest, count = self._position or ("", 0)
+        time = times[-1]
+        self._position = (time, times.count(time) + (count if time == latest else 0))

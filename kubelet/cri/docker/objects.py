@@ -16,6 +16,8 @@ TYPE = "io.kubernetes.docker.type"
 SANDBOX_ID = "io.kubernetes.sandbox.id"
 LOG_PATH = "io.kubernetes.container.logpath"
 _ANNOTATION = "annotation."
+# The kubelet's
+POD_UID = "io.kubernetes.pod.uid"
 # Our own labels: the owning node, and the CRI metadata
 NODE = "minik8s.io/node"
 ROOT_DIR = "minik8s.io/root-dir"

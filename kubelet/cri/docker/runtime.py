@@ -8,6 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import orjson
+
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet import _containerized, criapi
 from minik8s.kubelet.cri import cdi
@@ -62,7 +64,8 @@ class DockerRuntime:
         self._pins = Pins(engine.endpoint)
         self._pod_cgroups = PodCgroups(root_dir)
         self._start_errors: dict[str, str] = {}  # by container; Podman does not record them
-        self._image_ids: dict[str, str] = {}  # by container; inspecting an image is slow
+        #: By container, its image's id and ``imageID``. Inspecting an image is slow.
+        self._image_ids: dict[str, tuple[str, str]] = {}
 
     # The runtime itself
 
@@ -144,7 +147,7 @@ class DockerRuntime:
         await self._containers.kill(pod_sandbox_id)
 
     async def remove_pod_sandbox(self, pod_sandbox_id: str) -> None:
-        await self.stop_pod_sandbox(pod_sandbox_id)
+        """Remove a sandbox and its containers by force, which kills those that still run."""
         inside = [c.id for c in await self._containers_in(pod_sandbox_id)]
         refused = []
         for container in inside:
@@ -154,12 +157,27 @@ class DockerRuntime:
                 refused.append(container)
         for container in refused:
             await self.remove_container(container)
-        uids = {sandbox.id: sandbox.metadata.uid for sandbox in await self.list_pod_sandbox()}
-        await self._containers.remove(pod_sandbox_id)
-        uid = uids.pop(pod_sandbox_id, "")
-        if uid and uid not in uids.values():
-            await self._pod_cgroups.remove(uid)
+        if self._sandboxes.network is not None:
+            await self._sandboxes.network.detach(pod_sandbox_id)
+        await self._remove_pause_container(pod_sandbox_id)
         self._sandboxes.remove_files(pod_sandbox_id)
+
+    async def _remove_pause_container(self, pod_sandbox_id: str) -> None:
+        """Remove a pause container, and with a pod's last one the pod's cgroup."""
+        try:
+            details = await self._engine.inspect(pod_sandbox_id)
+        except NotFound:
+            return
+        await self._containers.remove(pod_sandbox_id)
+        if not details["HostConfig"].get("CgroupParent"):
+            return
+        labels = details["Config"]["Labels"]
+        uid = orjson.loads(labels[objects.METADATA])["uid"]
+        is_labelled = labels.get(objects.POD_UID) == uid  # crictl's sandboxes need not be
+        of_this_pod = [f"{objects.POD_UID}={uid}"] if is_labelled else []
+        listed = map(objects.sandbox, await self._containers.of_type("podsandbox", *of_this_pod))
+        if not any(other.metadata.uid == uid and other.id != pod_sandbox_id for other in listed):
+            await self._pod_cgroups.remove(uid)
 
     async def _containers_in(self, pod_sandbox_id: str) -> list[criapi.Container]:
         listed = await self._containers.of_type("container", f"{objects.SANDBOX_ID}={pod_sandbox_id}")
@@ -180,7 +198,8 @@ class DockerRuntime:
         if config.cdi_devices:  # most nodes have none
             config = cdi.inject(config)
 
-        own_paths = await self._images.own_program_paths(config.image)
+        image = await self._images.for_container(config.image)
+        own_paths = image.own_program_paths
         programs = []
         if own_paths is not None:
             recursive = self._engine.recursive_read_only
@@ -189,20 +208,25 @@ class DockerRuntime:
             config = replace(config, args=["/bin/sh"])  # a stand-in image has another default
 
         async def create(mounts: list[criapi.Mount]) -> str:
-            mounts = [*programs, *mounts]
-            return await self._create_container(pod_sandbox_id, replace(config, mounts=mounts), sandbox_config)
+            mounted = replace(config, mounts=[*programs, *mounts])
+            return await self._create_container(pod_sandbox_id, mounted, sandbox_config, image.config)
 
         may_pin = self._sandboxes.network is not None and bool(config.mounts)
         sandbox_pid = await self.container_pid(pod_sandbox_id) if may_pin else 0
-        return await self._pins.around(create, config.mounts, sandbox_pid=sandbox_pid)
+        container_id = await self._pins.around(create, config.mounts, sandbox_pid=sandbox_pid)
+        self._image_ids[container_id] = (image.id, image.pullable_id)
+        return container_id
 
     async def _create_container(
-        self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
+        self,
+        pod_sandbox_id: str,
+        config: criapi.ContainerConfig,
+        sandbox_config: criapi.PodSandboxConfig,
+        image: dict[str, Any],
     ) -> str:
         """Translate a CRI container configuration to Docker's, and create the container."""
         log = os.path.join(sandbox_config.log_directory, config.log_path) if config.log_path else ""
         oom_score_adj = await self._containers.allowed_oom_score(config.resources.oom_score_adj)
-        image = await self._images.image_config(config.image)
         labels = objects.container_labels(config, pod_sandbox_id, log) | self._containers.node_labels
         body: dict[str, Any] = {
             "Image": self._images.engine_name(config.image),
@@ -234,7 +258,7 @@ class DockerRuntime:
         return await self._containers.create(name, body, path if kind == "localhost" else "")
 
     async def start_container(self, container_id: str) -> None:
-        details = await self._engine.call("inspect_container", container_id)
+        details = await self._engine.inspect(container_id)
         log = details["Config"]["Labels"].get(objects.LOG_PATH, "")
         if log:
             os.makedirs(os.path.dirname(log), mode=0o755, exist_ok=True)
@@ -256,7 +280,7 @@ class DockerRuntime:
     async def stop_container(self, container_id: str, timeout: float) -> None:
         if timeout > 0:
             try:
-                details = await self._engine.call("inspect_container", container_id)
+                details = await self._engine.inspect(container_id)
             except NotFound:
                 return
             name = details["Config"].get("StopSignal") or "SIGTERM"
@@ -278,13 +302,19 @@ class DockerRuntime:
         return [objects.container(entry) for entry in await self._containers.of_type("container")]
 
     async def container_status(self, container_id: str) -> criapi.ContainerStatus:
-        image_id = self._image_ids.pop(container_id, "")  # it stays out if the container was pruned
-        details = await self._engine.call("inspect_container", container_id)
+        try:
+            details = await self._engine.inspect(container_id)
+        except NotFound:  # it may have been pruned
+            self._image_ids.pop(container_id, None)
+            raise
         if container_id in self._start_errors and details["State"]["Status"] == "created":
             details["State"] |= {"ExitCode": 128, "Error": self._start_errors[container_id]}
         status = objects.container_status(details)
-        status.image_ref = image_id or await self._images.pullable_id(status.image_ref)
-        self._image_ids[container_id] = status.image_ref
+        image_id, pullable_id = self._image_ids.get(container_id, ("", ""))
+        if image_id != status.image_ref:  # an earlier kubelet created it, or the tag moved just then
+            pullable_id = await self._images.pullable_id(status.image_ref)
+            self._image_ids[container_id] = (status.image_ref, pullable_id)
+        status.image_ref = pullable_id
         if status.state is ContainerState.EXITED:
             await self._watcher.await_log(container_id)  # the termination message may come from the log
             if not self._engine.is_podman:
@@ -305,13 +335,13 @@ class DockerRuntime:
 
     async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> DockerSession:
         async def wait() -> int:
-            await self._containers.wait_for_exit(container_id, 1e9)
+            await self._containers.wait_for_exit(container_id, None)
             return (await self.container_status(container_id)).exit_code
 
         return await sessions.attach(self._engine, container_id, wait, stdin=stdin)
 
     async def port_forward(self, pod_sandbox_id: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        details = await self._engine.call("inspect_container", pod_sandbox_id)
+        details = await self._engine.inspect(pod_sandbox_id)
         if details["State"]["Status"] != "running":
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
         if self._sandboxes.network is None:
@@ -320,7 +350,7 @@ class DockerRuntime:
 
     async def container_pid(self, container_id: str) -> int:
         """Return the pid of a container's main process; 0 if it is not running."""
-        return int((await self._engine.call("inspect_container", container_id))["State"]["Pid"])
+        return int((await self._engine.inspect(container_id))["State"]["Pid"])
 
     async def writable_layer_usage(self, container_id: str, *, inodes: bool = False) -> int:
         """Return the bytes in a container's writable layer. Engines do not count inodes, so those are 0."""

@@ -169,7 +169,7 @@ async def attach(
     engine: Engine, container_id: str, wait: Callable[[], Awaitable[int]], *, stdin: bool
 ) -> DockerSession:
     """Attach to a container's main process. ``wait`` returns its exit code once it has exited."""
-    details = await engine.call("inspect_container", container_id)
+    details = await engine.inspect(container_id)
     if details["State"]["Status"] != "running":
         raise RuntimeServiceError(f"container {container_id[:12]} is not running")
     query = {"stream": "1", "stdout": "1", "stderr": "1", "stdin": "1" if stdin else "0"}
@@ -183,7 +183,7 @@ async def attach(
         return
 
     async def is_running() -> bool:
-        return bool((await engine.call("inspect_container", container_id))["State"]["Running"])
+        return bool((await engine.inspect(container_id))["State"]["Running"])
 
     tty = details["Config"]["Tty"]
     return DockerSession(stream, tty=tty, resize=resize, wait=wait, kill=keep_running, is_running=is_running)

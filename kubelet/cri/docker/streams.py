@@ -3,16 +3,25 @@ frames. Each request has a connection of its own, on a unix or TCP socket.
 """
 
 import asyncio
+import struct
 from collections.abc import AsyncIterator, Mapping
+from types import SimpleNamespace
+from typing import Any, cast
 from urllib.parse import urlencode
 
+import httptools
 import orjson
 
 from minik8s.componentbase.net import httpstream
 from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
 
 _MAX_HEAD = 65536
-_FRAME_HEADER = 8  # the stream number, three bytes of padding, and the payload's size
+_READ_BYTES = 65536
+_GET_SECONDS = 120
+_FRAME_HEADER = struct.Struct(">BxxxI")  # the stream number, padding, and the payload's size
+_CHUNKED_HEAD = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+#: Between two reads of a log, so that a flood arrives in batches. The socket holds some 250 of the engine's writes.
+_BATCH_SECONDS = 0.001
 #: The stream number of frames that carry the engine's own errors, not a container's output.
 ENGINE_ERRORS = 3
 
@@ -34,6 +43,30 @@ class EngineStream:
         chunked = self.headers.get("transfer-encoding") == "chunked"
         return httpstream.read_body(self.reader, chunked, int(length) if length else None)
 
+    async def batches(self) -> AsyncIterator[list[bytes]]:
+        """Yield the pieces of :meth:`body` that have arrived together. The engine sends a chunk for each log line."""
+        if self.headers.get("transfer-encoding") != "chunked":
+            async for data in self.body():
+                yield [data]
+            return
+        pieces: list[bytes] = []
+        ended = asyncio.Event()
+        callbacks: Any = SimpleNamespace(on_body=pieces.append, on_message_complete=ended.set)
+        parser = httptools.HttpResponseParser(callbacks)
+        parser.feed_data(_CHUNKED_HEAD)
+        transport = cast(asyncio.ReadTransport, self.writer.transport)
+        while not ended.is_set():
+            data = await self.reader.read(_READ_BYTES)
+            if not data:
+                raise asyncio.IncompleteReadError(b"", None)
+            parser.feed_data(data)
+            yield pieces.copy()
+            pieces.clear()
+            if len(data) < _READ_BYTES:
+                transport.pause_reading()
+                await asyncio.sleep(_BATCH_SECONDS)
+                transport.resume_reading()
+
     async def lines(self) -> AsyncIterator[bytes]:
         rest = b""
         async for data in self.body():
@@ -49,15 +82,25 @@ class EngineStream:
 
 async def frames(chunks: AsyncIterator[bytes]) -> AsyncIterator[tuple[int, bytes]]:
     """Split the engine's multiplexed format into ``(stream, bytes)``: 1 is stdout, 2 stderr, 3 ``ENGINE_ERRORS``."""
-    buffer = bytearray()
+    rest = b""
     async for data in chunks:
-        buffer += data
-        while len(buffer) >= _FRAME_HEADER:
-            end = _FRAME_HEADER + int.from_bytes(buffer[4:_FRAME_HEADER], "big")
-            if len(buffer) < end:
-                break
-            yield buffer[0], bytes(buffer[_FRAME_HEADER:end])
-            del buffer[:end]
+        complete, rest = split_frames(rest + data)
+        for frame in complete:
+            yield frame
+
+
+def split_frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
+    """Return the complete frames at the start of ``data``, as :func:`frames` yields them, and the rest."""
+    complete = []
+    position = 0
+    available = len(data)
+    while (start := position + _FRAME_HEADER.size) <= available:
+        stream, size = _FRAME_HEADER.unpack_from(data, position)
+        if start + size > available:
+            break
+        position = start + size
+        complete.append((stream, data[start:position]))
+    return complete, data[position:]
 
 
 def raw(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
@@ -106,6 +149,19 @@ async def request(
     except BaseException:
         writer.close()
         raise
+
+
+async def get_json(endpoint: str, path: str, query: dict[str, str] | None = None) -> dict[str, Any]:
+    """Return the object at ``path``. Raises :class:`NotFound` or :class:`RuntimeServiceError`."""
+    try:
+        async with asyncio.timeout(_GET_SECONDS):
+            stream = await request(endpoint, "GET", path, query)
+            try:
+                return dict(orjson.loads(b"".join([data async for data in stream.body()])))
+            finally:
+                stream.close()
+    except (OSError, EOFError, ValueError) as error:  # includes TimeoutError
+        raise RuntimeServiceError(f"the Docker engine at {endpoint} does not answer: {error!r}") from error
 
 
 async def _raise_engine_error(stream: EngineStream) -> None:

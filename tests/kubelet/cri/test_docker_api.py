@@ -6,6 +6,7 @@ import contextlib
 import json
 import re
 import threading
+from collections import Counter
 from dataclasses import replace
 from urllib.parse import parse_qs, urlsplit
 
@@ -13,7 +14,7 @@ import pytest
 
 from minik8s.kubelet import _unwanted
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.docker import _podcgroups, _slices, events, logs
+from minik8s.kubelet.cri.docker import _podcgroups, _slices, events, logs, objects
 from minik8s.kubelet.cri.docker import engine as engine_module
 from minik8s.kubelet.cri.docker import runtime as runtime_module
 from minik8s.kubelet.cri.native import cgroups
@@ -41,6 +42,9 @@ class FakeEngine:
     def __init__(self):
         self.created, self.requests, self.connections = [], [], set()
         self.image = {}
+        self.configs, self.running = {}, {}  # by container
+        self.sandbox_id = "c"
+        self.is_following = asyncio.Event()
         self.cgroup_driver = "cgroupfs"
         self.streams = {path: asyncio.Queue() for path in ("/events", "/images/create", "/containers/c/logs")}
 
@@ -58,6 +62,8 @@ class FakeEngine:
             path = url.path.removeprefix("/v1.52")
             self.requests.append((path, parse_qs(url.query), headers))
             writer.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n")
+            if path.endswith("/logs"):
+                self.is_following.set()
             if path in self.streams:
                 while (chunk := await self.streams[path].get()) is not None:
                     writer.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
@@ -80,14 +86,34 @@ class FakeEngine:
             return []
         if path == "/containers/create":
             self.created.append(json.loads(body))
-            return {"Id": "c"}
+            is_sandbox = self.created[-1]["Labels"][objects.TYPE] == "podsandbox"
+            container_id = self.sandbox_id if is_sandbox else "c"
+            self.configs[container_id] = self.created[-1]
+            return {"Id": container_id}
+        if path == "/images/json":
+            return []
         if re.fullmatch("/images/.*/json", path):
             return {"Id": "sha256:1", "RepoTags": [], "Size": 1, "Config": {}} | self.image  # unset fields are omitted
-        if path == "/containers/c/json":
-            networks = {"Networks": {"bridge": {"IPAddress": "172.17.0.2"}}}
-            state = {"Status": "running", "Pid": 1}
-            return {"Created": TIME.format(0), "Config": self.created[-1], "State": state, "NetworkSettings": networks}
+        if match := re.fullmatch(r"/containers/(\w)/(start|kill)", path):
+            self.running[match[1]] = match[2] == "start"
+        if match := re.fullmatch(r"/containers/(\w)/json", path):
+            return self._details(match[1])
         return {}
+
+    def _details(self, container_id):
+        config = self.configs.get(container_id, {})
+        is_running = self.running.get(container_id, False)
+        state = {"Status": "running" if is_running else "exited", "Running": is_running, "Pid": 1, "ExitCode": 0}
+        return {
+            "Id": container_id,
+            "Image": "sha256:1",
+            "Created": TIME.format(0),
+            "Config": config,
+            "HostConfig": config.get("HostConfig"),
+            "State": state
+            | {"StartedAt": TIME.format(0), "FinishedAt": TIME.format(0), "Error": "", "OOMKilled": False},
+            "NetworkSettings": {"Networks": {"bridge": {"IPAddress": "172.17.0.2"}}},
+        }
 
 
 @pytest.fixture
@@ -202,6 +228,117 @@ async def test_engine_errors_are_not_written_to_the_container_log(docker, tmp_pa
         "stdout F two",
     ]
     assert "Error grabbing logs" in caplog.text
+
+
+def log_frame(second, text):
+    payload = f"{TIME.format(second)} {text}".encode()
+    return bytes([1, 0, 0, 0]) + len(payload).to_bytes(4) + payload
+
+
+def logged(path):
+    return [line.split(" ", 2)[2] for line in path.read_text().splitlines()]
+
+
+@pytest.mark.parametrize("size", [1, 7, 50, 1000])
+async def test_a_broken_log_resumes_among_entries_of_one_time_however_it_is_chunked(docker, tmp_path, size):
+    fake, _, _ = docker
+    frames = [log_frame(1, "one\n"), log_frame(2, "a"), log_frame(2, "b"), log_frame(2, "c\n"), log_frame(3, "two\n")]
+    for response in (b"".join(frames[:4])[:-1], b"".join(frames[1:])):
+        fake.send("/containers/c/logs", *(response[at : at + size] for at in range(0, len(response), size)), None)
+    pump = logs.LogPump(fake.endpoint, "c", str(tmp_path / "c.log"), LogLimits(), tty=False)
+    await pump.finished(30)
+    await pump.close()
+    assert logged(tmp_path / "c.log") == ["F one", "P a", "P b", "F c", "F two"]
+
+
+async def test_a_flood_of_log_lines_is_written_in_batches(docker, tmp_path, monkeypatch):
+    fake, _, _ = docker
+    writes = []
+    monkeypatch.setattr(logs.RotatingFile, "append", lambda _file, data: writes.append(data.count(b"\n")))
+    fake.send("/containers/c/logs", *[log_frame(1, "line\n")] * 5000, None)
+    pump = logs.LogPump(fake.endpoint, "c", str(tmp_path / "c.log"), LogLimits(), tty=False, follows_to_end=True)
+    await pump.finished(30)
+    await pump.close()
+    assert sum(writes) == 5000
+    assert len(writes) < 100
+
+
+async def test_a_log_that_ends_before_its_container_is_followed_again(docker, tmp_path, monkeypatch):
+    """As when an engine with live-restore restarts."""
+    fake, _, _ = docker
+    is_running = iter([True, False])
+    monkeypatch.setattr(fake, "_details", lambda _id: {"State": {"Running": next(is_running)}})
+    fake.send("/containers/c/logs", log_frame(1, "one\n"), None, log_frame(1, "one\n"), log_frame(2, "two\n"), None)
+    pump = logs.LogPump(fake.endpoint, "c", str(tmp_path / "c.log"), LogLimits(), tty=False, follows_to_end=True)
+    await pump.finished(30)
+    await pump.close()
+    assert logged(tmp_path / "c.log") == ["F one", "F two"]
+    assert [query["follow"] for path, query, _ in fake.requests if path.endswith("/logs")] == [["1"], ["1"]]
+
+
+def take_calls(fake):
+    """Count the requests since the last call, by path. No listing may cover all of the node's containers."""
+    for path, query, _ in fake.requests:
+        if path == "/containers/json":
+            assert re.search(r"sandbox\.id=|pod\.uid=", query["filters"][0])
+    calls = Counter(path for path, _, _ in fake.requests if path != "/events")
+    fake.requests.clear()
+    return calls
+
+
+async def test_the_engine_calls_in_the_life_of_a_pod(docker, tmp_path, monkeypatch):
+    """These are the kubelet's CRI calls. It also inspects a container for each of the engine's events."""
+    fake, runtime, images = docker
+    fake.sandbox_id = "s"
+    removed_cgroups = []
+
+    async def remove_cgroup(uid):
+        removed_cgroups.append(uid)
+
+    monkeypatch.setattr(runtime._pod_cgroups, "host_config", lambda _config: {"CgroupParent": "/pod"})
+    monkeypatch.setattr(runtime._pod_cgroups, "remove", remove_cgroup)
+    pod = replace(POD, log_directory=str(tmp_path), labels={"io.kubernetes.pod.uid": "uid"})
+    fake.requests.clear()
+
+    await runtime.pod_sandbox_status(await runtime.run_pod_sandbox(pod))
+    await images.image_status("app")
+    await runtime.create_container("s", ContainerConfig(ContainerMetadata("main"), "app", log_path="0.log"), pod)
+    await runtime.start_container("c")
+    await runtime.container_status("c")
+    await fake.is_following.wait()
+    assert take_calls(fake) == {
+        "/images/mk8s.local/pause:1/json": 1,
+        "/images/app/json": 2,
+        "/containers/create": 2,
+        "/containers/s/start": 1,
+        "/containers/s/json": 2,
+        "/containers/c/start": 1,
+        "/containers/c/json": 2,
+        "/containers/c/logs": 1,
+    }
+    assert fake.created[0]["Image"] == "sha256:1", "the engine would resolve a name at each listing"
+
+    await runtime.stop_container("c", 30)
+    fake.send("/containers/c/logs", None)
+    await runtime._watcher._pumps["c"].finished(30)
+    await runtime.container_status("c")
+    await runtime.stop_pod_sandbox("s")
+    await runtime.pod_sandbox_status("s")
+    await runtime.remove_container("c")
+    await runtime.remove_pod_sandbox("s")
+    assert take_calls(fake) == {
+        "/containers/c/json": 3,
+        "/containers/c/kill": 1,
+        "/containers/c/wait": 1,
+        "/containers/c": 1,
+        "/images/json": 1,
+        "/containers/json": 3,
+        "/containers/s/kill": 1,
+        "/containers/s/wait": 1,
+        "/containers/s/json": 2,
+        "/containers/s": 1,
+    }
+    assert removed_cgroups == ["uid"]
 
 
 @pytest.mark.parametrize(
