@@ -34,6 +34,7 @@ import docker
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import busy_seconds
 from minik8s.cluster.state import pidfile
+from minik8s.testrunner import _pinned
 from tests.e2e.private_engine import private_engine
 
 _ALONE = "the engine alone"
@@ -100,11 +101,13 @@ def _run_alone(api: Any, measure: Measure, pods: int, lines: int) -> None:
         api.wait(pairs[-1][0])
 
     pairs: list[list[str]] = []
-    with ThreadPoolExecutor(_AT_A_TIME) as pool:
-        measure(f"{pods} pods are ready", lambda: list(pool.map(start_pair, range(pods))))
-        measure("they are deleted", lambda: list(pool.map(remove, pairs)))
-    measure(f"{lines:,} log lines", write_log)
-    remove(pairs[-1])
+    if pods:
+        with ThreadPoolExecutor(_AT_A_TIME) as pool:
+            measure(f"{pods} pods are ready", lambda: list(pool.map(start_pair, range(pods))))
+            measure("they are deleted", lambda: list(pool.map(remove, pairs)))
+    if lines:
+        measure(f"{lines:,} log lines", write_log)
+        remove(pairs[-1])
 
 
 @contextlib.contextmanager
@@ -151,9 +154,11 @@ def _run_pods(api: Any, checkout: Path, measure: Measure, pods: int, lines: int)
     with _cluster(checkout) as mk8s:
         start(1)  # the node builds its pause image
         delete()
-        measure(f"{pods} pods are ready", partial(start, pods))
-        measure("they are deleted", delete)
-        measure(f"{lines:,} log lines", write_log)
+        if pods:
+            measure(f"{pods} pods are ready", partial(start, pods))
+            measure("they are deleted", delete)
+        if lines:
+            measure(f"{lines:,} log lines", write_log)
 
 
 def _compare(options: argparse.Namespace) -> None:
@@ -185,31 +190,38 @@ def _compare(options: argparse.Namespace) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("checkouts", nargs="*", type=lambda path: Path(path).resolve(), default=[ROOT])
-    parser.add_argument("--pods", type=int, default=100)
-    parser.add_argument("--lines", type=int, default=3_000_000)
+    parser.add_argument("--pods", type=int, default=100, help="0 leaves out their rows")
+    parser.add_argument("--lines", type=int, default=3_000_000, help="0 leaves out their row")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    if min(options.pods, options.lines, options.rounds) < 1:
-        parser.error("--pods, --lines and --rounds must be at least 1")
+    if min(options.pods, options.lines) < 0 or options.rounds < 1:
+        parser.error("--pods and --lines must be at least 0, and --rounds at least 1")
     if os.geteuid() or not shutil.which("busybox"):
         parser.error("it needs root and a static busybox")
     if options.inside:
-        with contextlib.suppress(KeyboardInterrupt):
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        try:
             _compare(options)
+        except KeyboardInterrupt:
+            sys.exit(128 + signal.SIGINT)
         return
     for checkout in options.checkouts:  # installs it, while there is a network
         if not (checkout / "mk8s").exists():
             parser.error(f"{checkout} is no checkout of minik8s")
         subprocess.run([checkout / "mk8s", "--help"], stdout=subprocess.DEVNULL, check=True)
+    _pinned.docker_path(_pinned.docker_suite())  # fetches the engine
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the namespaces must last until the process inside has cleaned up
     with private_engine() as engine:
         home = engine.folder / "home"
         os.environ.update(engine.variables, MK8S_HOME=str(home), KUBECONFIG=f"{home}/default/kubeconfig")
         os.environ.update(MK8S_SYSTEMD_SCOPE="no")
-        signal.signal(signal.SIGINT, lambda *_: None)  # the process inside gets Ctrl-C too, and removes its cluster
         arguments = [f"--{name}={getattr(options, name)}" for name in ("pods", "lines", "rounds")]
         module = ["env", f"--chdir={ROOT}", sys.executable, "-m", "benchmarks.dockerpods"]
-        engine.run(*module, "--inside", *arguments, *map(str, options.checkouts))
+        try:
+            engine.run(*module, "--inside", *arguments, *map(str, options.checkouts))
+        except subprocess.CalledProcessError as error:  # it has said why
+            sys.exit(error.returncode)
 
 
 if __name__ == "__main__":
