@@ -18,7 +18,8 @@ def podman_service():
     """Yield the service's endpoint, and check afterwards that no container is left."""
     folder = Path(tempfile.mkdtemp(prefix="mk8s-podman-", dir="/tmp"))  # Podman limits the length of --runroot
     endpoint = f"unix://{folder}/podman.sock"
-    (folder / "containers.conf").write_text('[engine]\nlock_type = "file"\nevents_logger = "file"\n')
+    # Podman would prefer crun, which refuses a machine with both versions of cgroups.
+    (folder / "containers.conf").write_text('[engine]\nlock_type = "file"\nevents_logger = "file"\nruntime = "runc"\n')
     places = [f"--{flag}={folder}/{flag}" for flag in ("root", "runroot", "tmpdir", "network-config-dir")]
     podman = ["unshare", "--net", "podman", *places]
     options = {"cwd": folder, "env": {**os.environ, "CONTAINERS_CONF": f"{folder}/containers.conf"}}
