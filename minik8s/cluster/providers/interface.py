@@ -401,7 +401,7 @@ class Advice(Handle):
 
     def editable_flags(self, component: str) -> list[str]:
         """Return the arguments that the user may have given a component, in the place of :meth:`flag_advice`."""
-        return [flag for flags in self.spec.settings.get("flags", {}).values() for flag in flags]
+        return [flag for flags in self.spec.config.flags.values() for flag in flags]
 
     def flag_advice(self, component: str) -> str:
         """Say where the user corrects a component's flags."""

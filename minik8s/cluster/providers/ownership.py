@@ -7,18 +7,19 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Compose
 
 
 def stranger_at(spec: Spec, home: Home, address: str, port: int) -> str:
     """Say why a connection from this machine to ``address`` does not reach the cluster; empty if it does."""
-    if spec.uses_compose:
+    if isinstance(spec.layout, Compose):
         return _stranger_under_compose(spec, home, address, port)
     if ip_address(address).is_loopback:
         records = (pidfile.running(home, name) for name in home.processes_recorded())
         if ports.is_held_by(address, port, [record.pid for record in records if record]):
             return ""
         return _not_listening(port)
-    if spec.settings.get("publish-services") and address == machine.address(spec):
+    if spec.config.publish_services and address == machine.address(spec):
         return ""  # the host agent's rules take these packets, before any socket
     return network.diversion(spec, address)
 

@@ -20,14 +20,13 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.inventory import Inventory, remove_secret_volumes
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged, HostBridge, Joined, Origin
 from minik8s.componentbase import wait
 
 #: Seconds for the supervisor to stop all components, for a process to react to SIGTERM, and for a fork to get going.
 _STOP_TIMEOUT = 60.0
 _TERM_TIMEOUT = 5.0
 _FORK_TIMEOUT = 30.0
-#: The position of the node's name in an entry of the setting ``published``.
-_PUBLISHED_NODE = 3
 
 
 def shut_down(
@@ -46,7 +45,7 @@ def shut_down(
                 was_interrupted |= stack.enter_context(pods_stopped(home, nodes, grace_period, shown))
         stopped = stop_processes(home, progress, at_once=purge)
     require_removed(_clean_up_host(home, spec))
-    if purge and spec.bridged and not spec.rootless:
+    if purge and isinstance(spec.network, HostBridge):
         with machine_lock():
             network.release(str(home.path))
     if was_interrupted:
@@ -58,16 +57,17 @@ def _clean_up_host(home: Home, spec: Spec) -> list[str]:
     """Remove a stopped cluster's containers, network, mounts and secret volumes. Return what could not be removed."""
     problems = []
     removing = start_removing_pods(spec, home, spec.node_names)
-    if spec.bridged and not spec.rootless:  # concurrently: both mostly wait for other programs
+    if isinstance(spec.network, HostBridge):  # concurrently: both mostly wait for other programs
         problems += network.remove(spec, str(home.path))
     problems += wait_for_pod_removal(removing)
 
-    if spec.host_is_node:
-        problems += joinedhost.clean_up(spec, home)
-    elif spec.is_origin and not network.is_taken(spec, str(home.path)):
-        from minik8s.cluster.machines import routing
+    match spec.role:
+        case Joined():
+            problems += joinedhost.clean_up(spec, home)
+        case Origin() if not network.is_taken(spec, str(home.path)):
+            from minik8s.cluster.machines import routing
 
-        routing.remove(spec, joined=False)
+            routing.remove(spec, joined=False)
 
     Inventory(home).unmount()  # the pods' tmpfs volumes
     for node in spec.node_names:
@@ -85,13 +85,13 @@ def require_removed(problems: list[str]) -> None:
 
 
 def remove_node(home: Home, spec: Spec, node: str) -> None:
-    spec.settings["removed"] = [name for name in spec.all_node_names if name not in spec.node_names or name == node]
-    if published := spec.settings.get("published"):
-        spec.settings["published"] = [mapping for mapping in published if mapping[_PUBLISHED_NODE] != node]
+    spec.config.removed_nodes = [name for name in spec.all_node_names if name not in spec.node_names or name == node]
+    if published := spec.config.published:
+        spec.config.published = [mapping for mapping in published if mapping.node != node]
     spec.save(home)
     control.ask_once(home, {"do": "reload"})
     problems = wait_for_pod_removal(start_removing_pods(spec, home, [node]))
-    if spec.bridged:
+    if isinstance(spec.network, Bridged):
         network.remove_node(spec, node)
     require_removed(problems)
     for note in Inventory(home).remove(f"nodes/{node}") + Inventory(home).remove(f"nodefs/{node}"):

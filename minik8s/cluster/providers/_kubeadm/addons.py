@@ -15,6 +15,7 @@ from minik8s.cluster.providers._kubeadm import manifests
 from minik8s.cluster.providers._kubeadm.manifests import NAMESPACE, PROVISIONER, STORAGE_NAMESPACE, PodBuilder
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 from minik8s.kubeclient.rest import ResourceClient
@@ -67,13 +68,14 @@ class KubeadmAddons(Addons):
     def objects(self) -> list[Object]:
         spec = self.spec
         deployments = self._deployments(partial(manifests.pod_from_node, spec), {"dnsPolicy": "Default"})
-        if spec.rootless:
+        if isinstance(spec.network, Rootless):
             return deployments
         return manifests.proxy(spec, plan.flags(spec, self.home)[f"proxy-{plan.control_plane(spec)}"]) + deployments
 
     def wanted_pods(self) -> set[str]:
         static = {f"{name} on {plan.control_plane(self.spec)}" for name in _CONTROL_PLANE}
-        proxies = set() if self.spec.rootless else {f"kube-proxy on {node}" for node in self.spec.node_names}
+        nodes = [] if isinstance(self.spec.network, Rootless) else self.spec.node_names
+        proxies = {f"kube-proxy on {node}" for node in nodes}
         return static | proxies | super().wanted_pods()
 
     async def await_pods(
@@ -84,7 +86,7 @@ class KubeadmAddons(Addons):
         if plan.CONTROL_PLANE_LABEL not in meta.labels(await nodes.get(control_plane)):
             await nodes.patch(control_plane, {"metadata": {"labels": {plan.CONTROL_PLANE_LABEL: ""}}})
         await super().await_pods(client, began, alive, deadline, progress)
-        if self.spec.rootless:
+        if isinstance(self.spec.network, Rootless):
             progress.note(
                 "without root there is no DaemonSet kube-proxy: the proxies run as processes, see mk8s status"
             )

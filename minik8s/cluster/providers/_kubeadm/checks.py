@@ -23,7 +23,7 @@ def check(spec: Spec, stored: Spec | None, netns_error: str, *, is_running: bool
         return
     if plan.control_plane(spec) != plan.control_plane(stored):
         raise ClusterError(f"the control plane runs on {plan.control_plane(stored)}, and cannot move to another node")
-    if is_running and spec.settings.get("upstream") != stored.settings.get("upstream"):
+    if is_running and spec.config.upstream != stored.config.upstream:
         raise ClusterError(f"the control plane's binaries cannot change while it runs: mk8s down --name {spec.name}")
     for node in stored.node_names if is_running else ():
         if _mounts(spec, node) != _mounts(stored, node):
@@ -42,7 +42,7 @@ def _check_features(spec: Spec) -> None:
 
 
 def _check_flags(spec: Spec) -> None:
-    if any(component.startswith("proxy-") for component in spec.settings.get("flags", {})):
+    if any(component.startswith("proxy-") for component in spec.config.flags):
         raise ClusterError("--layout kubeadm has one DaemonSet for all proxies: set flags.proxy, not a node's own")
     for component, flag in plan.file_flags(spec):
         if component not in spec.layout.host_flags or flagfiles.stays_on_machine(flag):
@@ -55,5 +55,5 @@ def _check_flags(spec: Spec) -> None:
 
 
 def _mounts(spec: Spec, node: str) -> list[str]:
-    flags = spec.settings.get("flags", {}).get(f"kubelet-{node}", [])
+    flags = spec.config.flags.get(f"kubelet-{node}", [])
     return [flag for flag in flags if flag.startswith("--node-mounts=")]

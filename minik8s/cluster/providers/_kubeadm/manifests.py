@@ -165,7 +165,7 @@ def pod_from_node(spec: Spec, name: str, command: list[str], container: dict[str
 
 def _own_taints(spec: Spec) -> list[str]:
     """Return the keys of the taints that the cluster file gives the control-plane node, which may be the only one."""
-    flags = spec.settings.get("flags", {}).get(f"kubelet-{plan.control_plane(spec)}", ())
+    flags = spec.config.flags.get(f"kubelet-{plan.control_plane(spec)}", ())
     lists = [flag.partition("=")[2] for flag in flags if flag.startswith("--register-with-taints=")]
     keys = {re.split("[=:]", taint)[0] for taints in lists for taint in taints.split(",")}
     return sorted(keys - {"", plan.CONTROL_PLANE_LABEL})

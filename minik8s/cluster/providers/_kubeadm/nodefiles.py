@@ -100,7 +100,7 @@ def _kubelet_settings(spec: Spec, node: str, flags: Flags) -> dict[str, File]:
     in_files = ("kubeconfig", "pod-manifest-path", "client-ca-file", "tls-cert-file", "tls-private-key-file")
     for name in (*in_files, "network-kubeconfig", "address", "port", "node-mounts"):
         flags.pop(name, None)
-    has_configured_role = plan.CONTROL_PLANE_LABEL in spec.settings.get("nodes", {}).get(node, {}).get("labels", ())
+    has_configured_role = plan.CONTROL_PLANE_LABEL in spec.config.registrations.get(node, {}).get("labels", ())
     if node == plan.control_plane(spec) and spec.nodes > 1 and not has_configured_role:
         flags.setdefault("register-with-taints", f"{plan.CONTROL_PLANE_LABEL}:NoSchedule")
     return {

@@ -31,6 +31,7 @@ from minik8s.cluster.providers._supervisor import logfile, nsenter, processtable
 from minik8s.cluster.providers.interface import DOWN, Foreground, Member, Row, Startup
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
+from minik8s.cluster.state.variants import Rootless
 
 if TYPE_CHECKING:
     from minik8s.cluster.providers._kubeadm.addons import Addons
@@ -124,7 +125,7 @@ class KubeadmProvider(AddonPodsProvider):
     def _pods(self) -> dict[str, _Pod]:
         """Return the components that run in pods, in start order."""
         pods = {name: _Pod(control_plane(self.spec), program) for name, program in _STATIC_PODS.items()}
-        if not self.spec.rootless:
+        if not isinstance(self.spec.network, Rootless):
             pods |= {f"proxy-{node}": _Pod(node, "kube-proxy") for node in self.spec.node_names}
         return pods
 
@@ -170,7 +171,7 @@ class KubeadmProvider(AddonPodsProvider):
             raise ClusterError(f"a DaemonSet runs {component}; to restart it from your source: mk8s kill {component}")
         if selection.program_of(self.spec, component):
             raise ClusterError(f"{component} is upstream's, and mk8s dev runs only minik8s's own components")
-        if debug_port and self.spec.rootless:
+        if debug_port and isinstance(self.spec.network, Rootless):
             raise ClusterError("an editor cannot reach a rootless node: leave out --debug-port for pdb")
         address = f"{self.spec.node_address(pod.node)}:{debug_port}" if debug_port else ""
         return static_pod(self.home, pod.node, pod.program, self.records().get(component), address)
@@ -196,7 +197,7 @@ class KubeadmProvider(AddonPodsProvider):
         """Return a node's namespaces by kind. They need no kubelet."""
         name = self.spec.namespace(node)
         pins = {"net": f"{NETNS}/{name}", "mnt": f"{MOUNT_NAMESPACES}/{name}"}
-        if not self.spec.rootless:
+        if not isinstance(self.spec.network, Rootless):
             return pins
         supervisor = pidfile.running(self.home, "supervisor")  # a rootless cluster has a /run of its own
         if supervisor is None:

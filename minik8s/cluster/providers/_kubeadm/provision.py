@@ -98,7 +98,7 @@ def _mount(spec: Spec, home: Home, node: str, extra_mounts: list[Bind]) -> None:
     shared = [Bind(os.path.realpath(path), path) for path in (root_dir, images)]
     shared += [Bind(str(path), str(path)) for path in sharedlayers.directories()]  # the store links into them
     log_mount = Bind(os.path.realpath(log), initscript.LOG)
-    logins = _registry_logins(extra_mounts) if spec.is_from_kind else []
+    logins = _registry_logins(extra_mounts) if spec.config.kind else []
     installation = programs.find(spec)
 
     def furnish() -> None:

@@ -37,7 +37,7 @@ def manifests(spec: Spec, home: Home, flags: dict[str, Flags]) -> dict[str, Obje
         component = process.removesuffix("-0")
         for argument in spec.layout.host_flags.get(component, ()):
             # The version that `up` has checked. The file itself may have been edited since.
-            if version := spec.settings.get("file-versions", {}).get(argument):
+            if version := spec.config.file_versions.get(argument):
                 values[argument.removeprefix("--").partition("=")[0]] = f"{COPIES[component]}/{version}"
         return values
 

@@ -12,7 +12,7 @@ from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, Reservations
 from minik8s.cluster.state.spec import LOAD_BALANCER, SLOTS, Spec, others
-from minik8s.cluster.state.variants import HostBridge, Rootless
+from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin, Rootless
 
 _PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15")
 _EXAMPLE = "172.30.0.0/16"
@@ -90,7 +90,7 @@ def _allocate_subnet(
         return network.clash(subnet, routes) or ("" if home.exists() else overlaps.nameserver_in(subnet))
 
     def user_of(subnet: str) -> str:
-        if spec.has_custom_pod_subnet and IPv4Network(subnet).overlaps(IPv4Network(spec.cluster_cidr)):
+        if spec.config.pod_subnet and IPv4Network(subnet).overlaps(IPv4Network(spec.cluster_cidr)):
             return "networking.podSubnet"
         if IPv4Network(subnet).overlaps(IPv4Network(spec.service_cidr)):
             return "the Service range"
@@ -99,7 +99,7 @@ def _allocate_subnet(
 
     if options.subnet and (user := user_of(options.subnet)):
         raise ClusterError(f"--subnet {options.subnet} overlaps {user}: choose another")
-    keeps_choice = spec.has_custom_subnet and not user_of(previous)
+    keeps_choice = spec.config.subnet and not user_of(previous)
     chosen = options.subnet or (previous if keeps_choice else "")
     slots = network.unused_slots({other.slot for other in neighbours}, owner)
     if not slots:
@@ -124,9 +124,9 @@ def _allocate_subnet(
     candidates = [slot for slot in unreserved if not ipv6_users.get(slot)] or unreserved
     if not home.exists() or spec.slot not in candidates:
         spec.slot = candidates[0]
-    spec.settings.pop("subnet", None)
+    del spec.config.subnet
     if chosen:
-        spec.settings["subnet"] = chosen
+        spec.config.subnet = chosen
     elif home.exists() and spec.subnet != previous:
         user = user_of(previous) or "another cluster"
         progress.note(f"subnet {previous} is in use by {user}: this cluster gets {spec.subnet}")
@@ -179,7 +179,7 @@ def check_subnet(subnet: str, spec: Spec) -> None:
     services = spec.service_cidr
     if not is_valid or IPv4Network(subnet).overlaps(IPv4Network(services)):
         raise ClusterError(f"--subnet {subnet}: use a private /16, such as {_EXAMPLE}; Services have {services}")
-    if spec.rootless or not spec.bridged:
+    if not isinstance(spec.network, HostBridge):
         raise ClusterError("--subnet needs root: without it, a cluster takes no subnet from this machine")
 
 
@@ -187,7 +187,7 @@ def _allocate_ports(spec: Spec, taken: set[int], running: set[str], options: UpO
     for endpoint, preferred in spec.preferred_ports().items():
         if options.adopt_running and endpoint.endswith("/backend") and not spec.has_load_balancer:
             continue  # in an upgrade the first API server keeps its socket, so no load balancer could take the port
-        if spec.rootless:
+        if isinstance(spec.network, Rootless):
             from minik8s.cluster.host.networking import rootless
 
             if not rootless.is_reached_outside(endpoint):
@@ -213,7 +213,7 @@ def _allocate_port(
     is_balanced = endpoint == "apiserver-0" and LOAD_BALANCER in running
     process = LOAD_BALANCER if is_balanced else endpoint.partition("/")[0]
     stored = spec.ports.get(endpoint)
-    has_own_network = spec.rootless or spec.has_kubeadm_layout
+    has_own_network = isinstance(spec.network, Rootless) or isinstance(spec.layout, Kubeadm)
     is_relayed = has_own_network and "published" in running  # the relay holds the port, even if the component is off
     if stored and (process in running or is_relayed):
         if requested and requested != stored:
@@ -237,8 +237,8 @@ def _allocate_port(
 
 def _peers_that_store_port(spec: Spec, endpoint: str, running: set[str]) -> str:
     """Describe who has stored the endpoint's port, so that it cannot change; empty if nobody has."""
-    if endpoint == "apiserver-0" and spec.is_origin:
+    if endpoint == "apiserver-0" and isinstance(spec.role, Origin):
         return "the machines that joined"
-    if endpoint.endswith("/peer") and ((running and spec.etcd > 1) or spec.has_store_address):
+    if endpoint.endswith("/peer") and ((running and spec.etcd > 1) or spec.config.store_address):
         return "the store's members"
     return ""

@@ -27,6 +27,7 @@ from minik8s.cluster.providers.interface import (
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged, Joined, Rootless
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import system
 
@@ -54,7 +55,7 @@ class SupervisedProvider(Provider):
         return any(pidfile.running(self.home, name) for name in self.home.processes_recorded())
 
     def in_network(self, work: Callable[[], _T]) -> _T:
-        if not self.spec.rootless or not self.is_running():
+        if not isinstance(self.spec.network, Rootless) or not self.is_running():
             return work()
         from minik8s.cluster.host.networking import rootless
 
@@ -153,10 +154,10 @@ class SupervisedProvider(Provider):
 
     @property
     def shares_host_network(self) -> bool:
-        return not (self.spec.bridged or self.spec.host_is_node)
+        return not self.spec.network.has_pod_network
 
     def require_resizable(self) -> None:
-        if self.spec.host_is_node:
+        if isinstance(self.spec.role, Joined):
             raise ClusterError("a machine that joined has one node: to add another, join another machine")
         if not pidfile.running(self.home, "supervisor"):
             raise ClusterError(f"cluster {self.home.name} does not run: {self.start_command}")
@@ -202,7 +203,7 @@ class SupervisedProvider(Provider):
     def set_connected(self, node: str, *, connected: bool) -> bool:
         from minik8s.cluster.host.networking import network
 
-        if not self.spec.bridged:
+        if not isinstance(self.spec.network, Bridged):
             raise ClusterError(
                 f"{node} shares this machine's network, so it cannot be cut off (mk8s doctor says why); "
                 f"to make it fall silent, use: mk8s pause kubelet-{node}"
@@ -224,7 +225,7 @@ class SupervisedProvider(Provider):
     def partitioned(self) -> list[str]:
         from minik8s.cluster.host.networking import network
 
-        if not self.spec.bridged or not self.is_running():
+        if not isinstance(self.spec.network, Bridged) or not self.is_running():
             return []
         down = {name for name, link in self.in_network(network.all_links).items() if "UP" not in link["flags"]}
         return [node for node in self.spec.node_names if self.spec.link(node) in down]

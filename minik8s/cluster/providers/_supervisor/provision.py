@@ -20,7 +20,7 @@ from minik8s.cluster.providers.interface import Action, Launch, Startup
 from minik8s.cluster.state import inventory, pidfile
 from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import API_BALANCER, Spec
-from minik8s.cluster.state.variants import HostBridge
+from minik8s.cluster.state.variants import Bridged, HostBridge
 from minik8s.componentbase import optional
 from minik8s.componentbase.linux import xtables
 
@@ -44,19 +44,19 @@ def preflight(startup: Startup) -> None:
     if options.subnet is not None:
         allocation.check_subnet(options.subnet, spec)
     length = len(os.fsencode(startup.home.path))
-    if spec.bridged and length > _MAX_PATH:
+    if isinstance(spec.network, Bridged) and length > _MAX_PATH:
         raise ClusterError(
             f"the cluster's folder has a path of {length} bytes and the limit is {_MAX_PATH}: shorten MK8S_HOME"
         )
     if spec.etcd and (error := optional.missing("lmdb")):
         raise ClusterError(error)
-    if options.settings.get("publish-services"):
+    if options.config.publish_services:
         _check_publishing(spec)
     if spec.has_own_cni:
         _check_own_cni(spec, startup.netns_error)
     if not options.adopt_running:
         startup.findings = hostchecks.require(_host(startup))
-    if spec.has_upstream_binaries:
+    if spec.config.upstream:
         checks.preflight(spec, startup.home)
 
 
@@ -68,7 +68,7 @@ def _host(startup: Startup) -> hostchecks.Host:
 def _check_host(startup: Startup) -> None:
     """Choose between iptables and nftables, and warn of what the host lacks."""
     spec = startup.spec
-    if spec.bridged and not startup.running_components:
+    if isinstance(spec.network, Bridged) and not startup.running_components:
         spec.iptables = network.has_iptables()
     if not startup.options.adopt_running:
         startup.findings = hostchecks.warn(_host(startup), startup.findings, startup.progress)
@@ -76,7 +76,7 @@ def _check_host(startup: Startup) -> None:
 
 def _check_own_cni(spec: Spec, netns_error: str) -> None:
     field = "networking.disableDefaultCNI"
-    if not spec.bridged:
+    if not isinstance(spec.network, Bridged):
         raise ClusterError(f"{field} needs nodes with networks of their own, and {netns_error}")
     if not spec.iptables:
         raise ClusterError(f"{field} needs iptables, and {xtables.error() or 'this cluster started without it'}")
@@ -85,7 +85,7 @@ def _check_own_cni(spec: Spec, netns_error: str) -> None:
 
 
 def _check_publishing(spec: Spec) -> None:
-    if not spec.bridged or spec.rootless or spec.dual:
+    if not isinstance(spec.network, HostBridge) or spec.dual:
         raise ClusterError("--publish-services needs root, and IPv4 only: use extraPortMappings")
     if missing := network.missing_program():
         raise ClusterError(f"--publish-services: {missing}")
@@ -207,7 +207,7 @@ def _announce(startup: Startup, *, is_running: bool) -> None:
     else:
         message = _resumption_message(startup.spec, startup.home, startup.running_components)
     startup.progress.done(message)
-    for name, program in startup.spec.settings.get("upstream", {}).items():
+    for name, program in startup.spec.config.upstream.items():
         startup.progress.done(f"{name} is upstream's {program}" if program else f"{name} is minik8s's own")
 
 
