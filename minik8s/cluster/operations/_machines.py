@@ -12,6 +12,7 @@ from minik8s.cluster.machines import controlplanes, storepeers
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import ExternalStore
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -54,7 +55,7 @@ async def survey(
     for name, address, is_ready in nodes:
         if name not in claimed:
             machines.append(Machine(name, "worker", address, is_ready, [name]))
-    if not planes or not (states or spec.has_external_etcd):
+    if not planes or not (states or isinstance(spec.store, ExternalStore)):
         return machines, None
     return machines, spare(machines, list(states.values()))
 
@@ -113,7 +114,7 @@ async def awaited(home: Home, spec: Spec) -> str:
 async def _awaited_servers(home: Home, spec: Spec) -> str:
     file = apibalancer.servers_file(home)
     known = file.read_text(errors="replace").split() if file.exists() else []
-    servers = sorted({urlsplit(spec.settings["joined"]["server"]).netloc, *known})
+    servers = sorted({urlsplit(spec.joined.server).netloc, *known})
 
     async def is_absent(server: str) -> bool:
         """Waiting does not help against bad credentials, which the start repairs or reports."""

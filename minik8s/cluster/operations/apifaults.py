@@ -38,7 +38,7 @@ class FaultClient:
 
     def __init__(self, home: Home) -> None:
         spec = Spec.load(home)
-        if not spec.settings.get("fault-injection"):
+        if not spec.config.fault_injection:
             raise ClusterError(
                 "this cluster was not started for fault injection: "
                 "mark the test with @pytest.mark.cluster(faults=True), "

@@ -16,7 +16,7 @@ from minik8s.cluster.operations.lifecycle import _extras, restarting
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import _podshutdown
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Modes, Spec
+from minik8s.cluster.state.spec import Spec
 
 QUIET = Progress(quiet=True)
 
@@ -186,11 +186,9 @@ def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(h
 
 def test_neither_up_nor_a_shared_phase_asks_which_kind_of_cluster_it_has():
     folder = Path(runner.__file__).parents[1] / "_phases"
-    predicates = "|".join(name for name, member in vars(Modes).items() if isinstance(member, property))
-    mode_check = re.compile(rf"\.({predicates})\b|is_control_plane\(|state\.variants import (?!Bridged\n)")
+    mode_check = re.compile(r"is_control_plane\(|state\.variants import (?!Bridged\n)")
     source = "".join(file.read_text() for file in (*folder.glob("*.py"), folder.parent / "lifecycle/up.py"))
-    optional_settings = {".has_custom_pod_subnet", ".sets_flags"}
-    assert {match[0] for match in mode_check.finditer(source)} <= optional_settings
+    assert not [match[0] for match in mode_check.finditer(source)]
 
 
 def test_only_what_chooses_the_phases_of_up_takes_a_whole_provider():

@@ -4,7 +4,7 @@ import copy
 import os
 from collections.abc import Mapping
 from functools import partial
-from typing import Any, cast
+from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._rewrites import userfiles
@@ -18,15 +18,24 @@ from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.planning.upstream.selection import nodes_with
 from minik8s.cluster.processes import control, flagcheck
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
 #: The journal's fact with the settings that last worked. None stands for one that was not set.
 _PREVIOUS = "previous"
 #: The settings that only describe others, and so go back with them.
-_RECORDS = ("file-versions", "synced")
+_RECORDS = (ClusterConfig.file_versions.key, ClusterConfig.synced.key)
 #: With these, other programs or machines get at the cluster's data, so there is no safe way back.
-_IRREVERSIBLE = {"upstream", "hollow", "machines", "store", "wireguard"}
+_IRREVERSIBLE = {
+    ClusterConfig.upstream.key,
+    ClusterConfig.hollow.key,
+    ClusterConfig.machines.key,
+    ClusterConfig.store_address.key,
+    ClusterConfig.wireguard.key,
+}
+#: These change the flags of components that exist already.
+_OF_FLAGS = {ClusterConfig.flags.key, ClusterConfig.replaced_flags.key, ClusterConfig.proxy_mode.key}
 
 
 class Change:
@@ -45,9 +54,9 @@ class Change:
         self._is_checked = is_requested or self._is_running
         #: The flags whose files have changed.
         self.edited = record_versions(spec)
-        old = cast("dict[str, Any]", self._stored.settings)
-        names = {*old, *spec.settings} - {"removed", *_RECORDS}
-        changed = {name: old.get(name) for name in names if old.get(name) != spec.settings.get(name)}
+        names = (self._stored.config | spec.config).keys() - {ClusterConfig.removed_nodes.key, *_RECORDS}
+        new = spec.config.select(names)
+        changed = {name: old for name, old in self._stored.config.select(names).items() if old != new[name]}
         self._previous: dict[str, Any] = changed | journal.facts.pop(_PREVIOUS, {})
 
     def check(self) -> None:
@@ -56,7 +65,7 @@ class Change:
             return
         if self._changes_encryption():
             _require_readable(self._spec, self._home, self._progress)
-        if "upstream" in self._previous:  # the flags may be meant for the other binary
+        if ClusterConfig.upstream.key in self._previous:  # the flags may be meant for the other binary
             return
         alike = {(process.module, frozenset(flags)): process for process, flags in self.affected()}
         for process in alike.values():
@@ -65,7 +74,7 @@ class Change:
 
     def affected(self) -> list[tuple[Process, set[str]]]:
         """List the existing components whose flags change, each with the flags that it gains, loses or reads again."""
-        names = self._previous.keys() & {"flags", "replaced-flags", "proxy"}
+        names = self._previous.keys() & _OF_FLAGS
         if not names and not self.edited:
             return []
 
@@ -75,7 +84,8 @@ class Change:
             return _components(spec, self._home)
 
         before = {process.name: set(process.flags) - self.edited for process in planned(self._previous)}
-        changes = [(each, set(each.flags) ^ before.get(each.name, set())) for each in planned(self._spec.settings)]
+        wanted = planned(self._spec.config.select(names))
+        changes = [(each, set(each.flags) ^ before.get(each.name, set())) for each in wanted]
         return [(process, flags) for process, flags in changes if flags]
 
     def phases(self, restart: Step) -> list[Phase]:
@@ -85,7 +95,7 @@ class Change:
             return []
         undo: Step | Undo = Undo.IMPOSSIBLE
         if self._can_go_back():
-            previous = {name: self._stored.settings.get(name) for name in _RECORDS} | self._previous
+            previous = self._stored.config.select(_RECORDS) | self._previous
             self._journal.facts[_PREVIOUS] = previous
             undo = partial(self._go_back, previous, restart)
         stop_readers = partial(_stop_readers, self.edited, self._home, self._progress)
@@ -126,21 +136,18 @@ class Change:
 
 def record_versions(spec: Spec) -> set[str]:
     """Record the versions of the flags' files in ``spec``, and return the flags whose files have changed."""
-    known = spec.settings.get("file-versions", {})
+    known = spec.config.file_versions
     groups = [*spec.layout.host_flags.values(), flags_of(**spec.store.flags)]
     arguments = [argument for group in groups for argument in group if flagfiles.is_copied(argument)]
     versions = dict(zip(arguments, map(os.path.basename, flagfiles.pack(arguments)["flags"]), strict=True))
     if versions or known:
-        spec.settings["file-versions"] = versions
+        spec.config.file_versions = versions
     # A copy from another machine has its version for a name.
     return {flag for flag, version in versions.items() if version != known.get(flag, os.path.basename(flag))}
 
 
 def _update(spec: Spec, values: dict[str, Any]) -> None:
-    settings = cast("dict[str, Any]", spec.settings)
-    settings.update(copy.deepcopy(values))
-    for name in (name for name, value in values.items() if value is None):
-        del settings[name]
+    spec.config.assign(copy.deepcopy(values))
 
 
 def _components(spec: Spec, home: Home) -> list[Process]:

@@ -13,6 +13,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, SERVICE_CIDR6, Spec
+from minik8s.cluster.state.variants import Bridged
 
 #: In order of preference. They avoid the nodes' subnets, the containers' network and Docker's default pools.
 _CANDIDATES = {
@@ -63,9 +64,9 @@ def _requested(spec: Spec, text: str | None) -> dict[int, str]:
 
 
 def _set(spec: Spec, ranges: dict[int, str]) -> None:
-    spec.settings["service-subnet"] = ranges[4]
+    spec.config.service_subnet = ranges[4]
     if 6 in ranges:
-        spec.settings["service-subnet6"] = ranges[6]
+        spec.config.service_subnet6 = ranges[6]
     spec.layout.set_service_cidr(ranges[4])
 
 
@@ -103,7 +104,7 @@ def _own_user(cidr: str, spec: Spec, options: UpOptions) -> str:
     ranges = {}
     if options.subnet:
         ranges[options.subnet] = "--subnet"
-    if spec.has_custom_pod_subnet or not spec.bridged:
+    if spec.config.pod_subnet or not isinstance(spec.network, Bridged):
         ranges[spec.cluster_cidr] = "the pod range"
     for other, name in (ranges | spec.layout.networks()).items():
         with contextlib.suppress(ValueError):  # a malformed --subnet gets an error of its own

@@ -17,6 +17,7 @@ from minik8s.cluster.planning import flagfiles, machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged
 from minik8s.componentbase.host import programs
 
 _NODES = "/registry/minions/"
@@ -55,7 +56,7 @@ def changes(
     ``former`` is the cluster's previous directory, if that is known. ``keys_in`` has its files, if not yet ``home``.
     """
     plain = _decrypted(values, (_VOLUMES, *_ADDRESS_LISTS, *_ADDRESSES_IN_STATUS), spec, keys_in or home)
-    prefixes = _new_prefixes(plain, spec) if spec.bridged else {}
+    prefixes = _new_prefixes(plain, spec) if isinstance(spec.network, Bridged) else {}
     changed = {}
     for key, value in plain.items():
         with contextlib.suppress(*_CORRUPT):
@@ -148,7 +149,7 @@ def _new_prefixes(values: Mapping[str, bytes], spec: Spec) -> dict[bytes, bytes]
     """Map the beginnings of the stored Nodes' pod addresses, in JSON, to those of the cluster's subnet."""
     names = [*spec.all_node_names, "hollow-1"]  # a Node that the user wrote may have any range
     nodes = b"".join(values.get(_NODES + name, b"") for name in names)
-    ipv4 = _NODE_ADDRESS if spec.has_custom_pod_subnet else _POD_CIDR
+    ipv4 = _NODE_ADDRESS if spec.config.pod_subnet else _POD_CIDR
     own = {ipv4: f'"{spec.prefix}.', _POD_CIDR6: f'"{spec.cluster_cidr6.partition("::")[0]}:'}
     return {match[1]: prefix.encode() for pattern, prefix in own.items() if (match := pattern.search(nodes))}
 

@@ -34,14 +34,14 @@ def embed(spec: Spec, home: Home, location: str, copies: Path, progress: Progres
     Name what the cluster refers to and a backup cannot hold.
     """
     copies.mkdir(mode=0o700)
-    spec.settings.pop("file-versions", None)  # they are those of the originals
-    left_out = list(filter(None, spec.settings.get("upstream", {}).values()))
+    del spec.config.file_versions  # they are those of the originals
+    left_out = list(filter(None, spec.config.upstream.values()))
     for arguments, index, flag, path in _paths(spec):
         if flagfiles.is_copied(argument := f"{flag}={_moved(path, location, home)}"):
             [arguments[index]] = flagfiles.write(flagfiles.pack([argument]), copies, f"{location}/{FOLDER}")
         elif flag != AUDIT_LOG:
             left_out.append(f"{path} ({flag})")
-    for arguments in spec.settings.get("flags", {}).values():
+    for arguments in spec.config.flags.values():
         for mounts in (argument.partition("=")[2] for argument in arguments if argument.startswith("--node-mounts=")):
             left_out += [f"{mount.partition('=')[2].removesuffix(':ro')} (extraMounts)" for mount in mounts.split(",")]
     for thing in dict.fromkeys(left_out):

@@ -10,12 +10,13 @@ from minik8s.cluster.providers.registry import provider_for
 from minik8s.cluster.providers.usage import Kind, Use
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase.host import diskspace, du, imagecache, layerholds
 
 
 def measure(home: Home, spec: Spec) -> list[Use]:
     """Return what takes room on the disk of the cluster's folder. Raises OSError."""
-    return with_pod_owners(home, lambda: _measure(home, spec), is_rootless=spec.rootless)
+    return with_pod_owners(home, lambda: _measure(home, spec), is_rootless=isinstance(spec.network, Rootless))
 
 
 def _measure(home: Home, spec: Spec) -> list[Use]:

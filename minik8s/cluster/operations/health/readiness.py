@@ -26,6 +26,7 @@ from minik8s.cluster.providers.registry import provider_for, provider_of
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
 
@@ -100,10 +101,10 @@ async def _await_stages(
     await _until_answered(lambda: provider_for(home, spec).install_addons(client, progress))
     async with progress.spinning("waiting for the nodes"):
         nodes = await _nodes_ready(spec, client, began, alive, deadline)
-    if spec.bridged:
+    if isinstance(spec.network, Bridged):
         network.sync_routes(spec, nodes)
     _report_nodes(spec, nodes, progress)
-    if spec.has_hollow_settings:
+    if spec.config.uses_hollow_nodes:
         from minik8s.cluster.operations.health import hollow
 
         await hollow.await_nodes(spec, home, plan_, client, deadline, progress)
@@ -169,7 +170,7 @@ async def _nodes_ready(
 
     def ready(name: str) -> bool:
         node = nodes.get(name)
-        if node is None or (spec.bridged and not node.get("spec", {}).get("podCIDR")):
+        if node is None or (isinstance(spec.network, Bridged) and not node.get("spec", {}).get("podCIDR")):
             return False
         if not is_ready(node) and not spec.has_own_cni:
             return False

@@ -133,7 +133,7 @@ async def collect(home: Home) -> Status:
     damage = _damaged_members(home, crashing) if crashing else []
     causes = damage + [str(lockout) for lockout in (await lockouts.find(provider) if is_api_reachable else ())]
     report.problems += causes if causes or full_disk else _crash_loops(provider, report)  # they also end components
-    if spec.admits_machines:
+    if spec.role.admits_machines:
         await _add_machines(report, home, spec)
     _add_upstream(report, spec)
     report.snapshots = snapshotschedule.describe(spec, home, report.problems)
@@ -164,7 +164,8 @@ async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
         async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
             report.machines, report.spare_control_planes = await _machines.survey(home, spec, client, nodes)
             report.problems += await _machines.clock_problems(spec, client)
-            report.problems += [] if spec.is_worker else await adoption.refusals(client)
+            if spec.role.runs_control_plane:
+                report.problems += await adoption.refusals(client)
     except (ApiError, TransportError) as error:
         report.problems.append(f"cannot list the machines: {str(error) or type(error).__name__}")
     for machine in report.machines:

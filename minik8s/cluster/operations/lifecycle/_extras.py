@@ -11,7 +11,7 @@ from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Action, Lifecycle, Provider, Startup
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.variants import Creator, Joined, Kubeadm, Origin, OwnStore, Standalone, Worker
+from minik8s.cluster.state.variants import Creator, Joined, Kubeadm, Origin, OwnStore, Rootless, Standalone, Worker
 
 
 def repairs(start: Start) -> list[Phase]:
@@ -21,7 +21,8 @@ def repairs(start: Start) -> list[Phase]:
         from minik8s.cluster.operations import faults
 
         end = partial(faults.end_all, startup.home, startup.progress)
-        if startup.spec.rootless:  # in a fork: a new supervisor must inherit the machine's network from this process
+        if isinstance(startup.spec.network, Rootless):
+            # In a fork: a new supervisor must inherit the machine's network from this process.
             from minik8s.cluster.host.networking import rootless
 
             end = partial(rootless.in_host, end)
@@ -43,8 +44,8 @@ def settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
         from minik8s.cluster.operations._phases import editedflags
 
         return editedflags.for_up(provider, start, edits, journal)
-    may_name_files = spec.settings.get("flags") or spec.store.flags
-    differs = startup.stored and startup.stored.settings != spec.settings
+    may_name_files = spec.config.flags or spec.store.flags
+    differs = startup.stored and startup.stored.config != spec.config
     if isinstance(spec.role, Worker) or not (may_name_files or differs or journal.facts):
         return Extras()
     from minik8s.cluster.operations._phases import reconfiguration
@@ -52,7 +53,7 @@ def settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
     if startup.stored is None:
         reconfiguration.record_versions(spec)
         return Extras()
-    is_requested = startup.options.sets_flags
+    is_requested = startup.options.config.gives_flags
     if differs:
         journal.require_arguments("--config FILE" if is_requested else "with the same flags")
     change = reconfiguration.Change(spec, startup.stored, journal, startup.progress, is_requested=is_requested)
@@ -74,11 +75,11 @@ def sharing(start: Start, journal: Journal) -> Extras:
     match spec.role, spec.store:
         case (Standalone(), OwnStore()) | (Worker(), _):
             return Extras()
-        case Joined(), _ if not (startup.options.settings or spec.settings.get("flags")):
+        case Joined(), _ if not (startup.options.config or spec.config.flags):
             return Extras()
     from minik8s.cluster.operations.nodes import settingssync
 
-    store_settings = settingssync.publisher(spec, home, progress, confirm=startup.options.sets_flags)
+    store_settings = settingssync.publisher(spec, home, progress, confirm=startup.options.config.gives_flags)
 
     def publish() -> None:
         journal.commit("publish")  # others may have the new settings from now on

@@ -17,6 +17,7 @@ from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -60,7 +61,8 @@ def place(options: UpOptions, home: Home, progress: Progress, run: Callable[[Sta
 def with_network_rights(home: Home, stored: Spec | None, runtime: str | None, work: Callable[[str], _T]) -> _T:
     """Call ``work``, without root in a user namespace. It gets the reason, if any, why nodes have no own networks."""
     # The Docker engine runs as root, and its containers cannot join a user's network namespace.
-    needs_namespace = stored.rootless if stored else system.LINUX and runtime != "docker" and not has_root()
+    would_be_rootless = system.LINUX and runtime != "docker" and not has_root()
+    needs_namespace = isinstance(stored.network, Rootless) if stored else would_be_rootless
     if not needs_namespace:
         return work(network.netns_error())
     from minik8s.cluster.host.networking import rootless

@@ -17,6 +17,7 @@ from minik8s.cluster.providers.registry import provider_for
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Creator, ExternalStore
 from minik8s.componentbase import wait
 
 _POLL_SECONDS = 1.0
@@ -33,11 +34,11 @@ def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchang
     except (ClusterError, OSError) as error:
         progress.note(f"{boot.unit(home)} is not up to date: {error}")
     _await_clock(home, spec, progress, timeout)
-    if is_unchanged and spec.has_external_etcd:
+    if is_unchanged and isinstance(spec.store, ExternalStore):
         from minik8s.cluster.operations.nodes import settingssync  # a cluster on one machine does not need this import
 
         settingssync.await_external_etcd(spec, progress, timeout or math.inf)
-    elif is_unchanged and spec.admits_machines:
+    elif is_unchanged and spec.role.admits_machines:
         _await_machines(home, spec, progress, timeout)
 
 
@@ -47,7 +48,7 @@ def _await_clock(home: Home, spec: Spec, progress: Progress, timeout: float | No
         from minik8s.cluster.certs import validity
 
         def awaited() -> str:
-            problem = validity.implausible_clock(home.pki, may_redate=not spec.host_is_node)
+            problem = validity.implausible_clock(home.pki, may_redate=isinstance(spec.role, Creator))
             return problem and f"the clock: {problem}"
 
         _wait(awaited, progress, timeout)

@@ -2,7 +2,6 @@
 
 import copy
 from pathlib import Path
-from typing import cast
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
@@ -12,8 +11,9 @@ from minik8s.cluster.planning import hollow, machine
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.upstream import checks, selection
-from minik8s.cluster.state.spec import RUNTIMES, Settings, Spec
-from minik8s.cluster.state.variants import Joined, Worker
+from minik8s.cluster.state.config import ClusterConfig
+from minik8s.cluster.state.spec import RUNTIMES, Spec
+from minik8s.cluster.state.variants import Bridged, ExternalStore, Joined, Worker, best_network
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -45,34 +45,35 @@ def _joined_spec(options: UpOptions, stored: Spec) -> Spec:
     name = stored.name
     if options.nodes is not None or options.apiservers is not None or options.upstream:
         raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {name} resumes it")
-    if options.settings and isinstance(stored.role, Worker):
+    if options.config and isinstance(stored.role, Worker):
         raise ClusterError("this machine is a worker: change the cluster's settings on a control plane")
-    if options.has_external_etcd and not stored.has_external_etcd:
+    if options.config.external_etcd and not isinstance(stored.store, ExternalStore):
         raise ClusterError(f"cluster {name} was made with its own store, and cannot move to an external etcd")
-    requested = {key: value for key, value in options.settings.items() if key in machine.CLUSTER_SETTINGS}
-    if (given := options.settings.get("flags")) is not None:
-        own = {group: flags for group, flags in stored.settings.get("flags", {}).items() if group not in MODULES}
-        requested["flags"] = own | {group: flags for group, flags in given.items() if group in MODULES}
+    requested = options.config
     spec = copy.deepcopy(stored)
-    spec.settings.update(cast("Settings", requested))
+    spec.config.assign(requested.select(sorted(requested.keys().intersection(machine.CLUSTER_SETTINGS))))
+    if requested.gives_flags:
+        own = {group: flags for group, flags in stored.config.flags.items() if group not in MODULES}
+        spec.config.flags = own | {group: flags for group, flags in requested.flags.items() if group in MODULES}
     return spec
 
 
 def _merge_upstream(spec: Spec, requested: dict[str, str]) -> None:
     """Apply ``--upstream`` to the spec, which has the setting only while a component is upstream's."""
-    binaries = spec.settings.pop("upstream", {})
+    binaries = dict(spec.config.upstream)
+    del spec.config.upstream
     if requested:
         checks.check_names(spec, list(requested))
         binaries = selection.merged(binaries, requested)
     if binaries:
-        spec.settings["upstream"] = binaries
+        spec.config.upstream = binaries
 
 
 def _merge_hollow_settings(options: UpOptions, stored: Spec | None) -> None:
-    if options.hollow_nodes is None and not options.has_hollow_settings:
+    if options.hollow_nodes is None and not options.config.uses_hollow_nodes:
         return
-    previous = stored.settings.get("hollow", {}) if stored else {}
-    options.settings["hollow"] = hollow.merged(previous, options.settings.get("hollow", {}), options.hollow_nodes)
+    previous = stored.config.hollow if stored else {}
+    options.config.hollow = hollow.merged(previous, options.config.hollow, options.hollow_nodes)
 
 
 def _check_system(options: UpOptions, stored: Spec | None) -> None:
@@ -80,7 +81,7 @@ def _check_system(options: UpOptions, stored: Spec | None) -> None:
     if system.LINUX:
         return
     has_default_node = stored is None and options.nodes is None
-    if has_default_node and options.has_hollow_settings:
+    if has_default_node and options.config.uses_hollow_nodes:
         options.nodes = 0
     elif has_default_node or options.nodes or (stored and stored.node_names):
         raise ClusterError(system.NO_CONTAINERS)
@@ -92,7 +93,7 @@ def _resolve_layout(name: str, options: UpOptions, stored: Spec | None) -> None:
     """Store the layout in the settings. Its store runs in a pod, so the cluster has no member of its own."""
     if options.layout not in (None, "kubeadm"):
         raise ClusterError(f"--layout {options.layout}: use kubeadm, or leave it out")
-    layout = stored.settings.get("layout") if stored else options.layout
+    layout = stored.config.layout if stored else options.layout
     if options.layout not in (None, layout):
         raise ClusterError(
             f"cluster {name} was made without --layout; choose another --name, or take it down with its data: "
@@ -102,7 +103,7 @@ def _resolve_layout(name: str, options: UpOptions, stored: Spec | None) -> None:
         return
     if options.etcd not in (None, 1):
         raise ClusterError("--layout kubeadm has one control-plane node, with one store member in a pod")
-    options.settings["layout"] = layout
+    options.config.layout = layout
     options.etcd = None
 
 
@@ -122,7 +123,7 @@ def _resolve_runtime(options: UpOptions) -> None:
 
 
 def _check_dual_stack(options: UpOptions, netns_error: str) -> None:
-    if not options.settings.get("dual"):
+    if not options.config.dual:
         return
     if netns_error:
         raise ClusterError(f"networking.ipFamily: dual needs nodes with networks of their own, and {netns_error}")
@@ -131,17 +132,16 @@ def _check_dual_stack(options: UpOptions, netns_error: str) -> None:
 
 
 def _new_spec(name: str, options: UpOptions, netns_error: str) -> Spec:
-    default_members = 0 if options.has_kubeadm_layout else 1
-    return Spec(
-        name=name,
+    default_members = 0 if options.config.layout else 1
+    return Spec.create(
+        name,
+        best_network(has_namespaces=not netns_error, has_root=has_root()),
+        options.config,
         nodes=1 if options.nodes is None else options.nodes,
         etcd=default_members if options.etcd is None else options.etcd,
         apiservers=1 if options.apiservers is None else options.apiservers,
         runtime=options.runtime or "native",
         endpoint=options.endpoint or "",
-        bridged=not netns_error,
-        settings=options.settings,
-        rootless=not netns_error and not has_root(),
     )
 
 
@@ -157,10 +157,10 @@ def _check_changes(name: str, options: UpOptions, stored: Spec, netns_error: str
     ):
         if requested is not None and requested != current:
             raise ClusterError(f"cluster {name} was made with {flag} {current or 'none'}; to change that {purge}")
-    if options.settings.get("dual", stored.dual) != stored.dual:
+    if (stored.config | options.config).dual != stored.dual:
         families = "IPv4 and IPv6" if stored.dual else "IPv4 alone"
         raise ClusterError(f"cluster {name} was made with {families}; to change networking.ipFamily {purge}")
-    if stored.bridged and netns_error:
+    if isinstance(stored.network, Bridged) and netns_error:
         raise ClusterError(f"the nodes of cluster {name} have networks of their own, and now {netns_error}")
     node_count = len(stored.node_names)
     if options.nodes is not None and options.nodes < node_count:
@@ -176,5 +176,5 @@ def _grown_spec(options: UpOptions, stored: Spec) -> Spec:
     apiservers = stored.apiservers if options.apiservers is None else options.apiservers
     if apiservers > 0:  # up only adds; Spec refuses what is out of range
         apiservers = max(apiservers, stored.apiservers)
-    settings = stored.settings | membership_settings | options.settings
-    return Spec.from_dict({**stored.as_dict(), "nodes": nodes, "apiservers": apiservers, "settings": settings})
+    config = stored.config | ClusterConfig(membership_settings) | options.config
+    return stored.with_config(config, nodes=nodes, apiservers=apiservers)

@@ -157,7 +157,7 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     if not isinstance(spec.role, Joined) or trusted is None:
         raise ClusterError(refusal)
     [node] = spec.node_names
-    kubelet_flags = spec.settings.get("flags", {}).get(f"kubelet-{node}", [])
+    kubelet_flags = spec.config.flags.get(f"kubelet-{node}", [])
     target = bootstrap.JoinTarget(*_resolve_server(options.server), node, kubelet_flags)
     former_marker = home.pki / "joining-again"  # of a release without the fact
     lacks_keys = journal.facts.get(_LACKS_KEYS) or former_marker.exists()
@@ -300,7 +300,7 @@ def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
 
 def _promote_member(home: Home, spec: Spec, promoter_url: str, progress: Progress) -> None:
     voters = asyncio.run(store.promote(home, promoter_url, joined.peer_url(spec)))
-    spec.settings["joined"]["votes"] = True
+    spec.joined.votes = True
     spec.save(home)
     progress.done(f"the store has {voters} members")
     if voters == 2:

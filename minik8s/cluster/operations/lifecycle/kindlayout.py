@@ -6,7 +6,7 @@ and only DNS and the volume provisioner run in pods.
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Bridged, Kubeadm, Rootless
 from minik8s.componentbase.net import resolvconf
 
 _LOOPBACK_URL = re.compile(r"(\w+://)?(.*@)?(localhost|127\.[\d.]+|\[::1\])(:|/|$)")
@@ -28,22 +29,22 @@ def choose(spec: Spec, home: Home, progress: Progress, *, may_use_layout: bool) 
     if reason := next(_against_pods(spec), ""):
         progress.note(f"DNS, storage and the components run as processes, and kube-system has no pods: {reason}")
         return spec
-    spec.settings["addon-pods"] = True
-    if spec.has_kubeadm_layout or not may_use_layout:
+    spec.config.addon_pods = True
+    if isinstance(spec.layout, Kubeadm) or not may_use_layout:
         return spec
     if reason := next(_against_layout(spec, home), ""):
         progress.note(f"the control plane and the proxies run as processes, and not as pods of kube-system: {reason}")
         return spec
-    spec.settings["layout"] = "kubeadm"
+    spec.config.layout = "kubeadm"
     return replace(spec, etcd=0)
 
 
 def _against_pods(spec: Spec) -> Iterator[str]:
-    if not spec.bridged or not network.has_iptables():
+    if not isinstance(spec.network, Bridged) or not network.has_iptables():
         yield "such pods need iptables, and nodes with networks of their own"
     if spec.runtime != "native" or selection.nodes_with(spec, "kubelet") or selection.nodes_with(spec, "proxy"):
         yield "such pods need minik8s's own kubelet, proxy and runtime"
-    if spec.has_hollow_settings:
+    if spec.config.uses_hollow_nodes:
         yield "the cluster has hollow nodes"
 
 
@@ -51,7 +52,7 @@ def _against_layout(spec: Spec, home: Home) -> Iterator[str]:
     """Yield what the layout refuses, and what works only on nodes that have the machine's files and loopback."""
     yield from (f"the cluster has {feature}" for feature in layout.unsupported_features(spec))
     yield from (f"{flag} names a file of this machine" for _, flag in layout.file_flags(spec))
-    flags = spec.settings.get("flags", {})
+    flags = spec.config.flags
     if spec.etcd > 1:
         yield "the store has several members"
     if any(name.startswith("proxy-") for name in flags):
@@ -63,7 +64,8 @@ def _against_layout(spec: Spec, home: Home) -> Iterator[str]:
         yield "the nodes pull from registries that this machine has set up"
     if _needs_loopback():
         yield "this machine's DNS server or HTTP proxy is on its loopback"
-    if spec.rootless and any(target.startswith(_MACHINES_DIRECTORIES) for target in _mount_points(flags)):
+    mounts_over_machine = any(target.startswith(_MACHINES_DIRECTORIES) for target in _mount_points(flags))
+    if isinstance(spec.network, Rootless) and mounts_over_machine:
         yield "without root, extraMounts cannot be placed in a node's /etc or /usr"
     if problem := overlays.obstacle(home.path.parent):
         yield problem
@@ -78,6 +80,6 @@ def _needs_loopback() -> bool:
     return has_local_resolver or any(map(_LOOPBACK_URL.match, proxies))
 
 
-def _mount_points(flags: dict[str, list[str]]) -> Iterator[str]:
+def _mount_points(flags: Mapping[str, list[str]]) -> Iterator[str]:
     for flag in (flag for arguments in flags.values() for flag in arguments if flag.startswith("--node-mounts=")):
         yield from (mount.partition("=")[0] for mount in flag.removeprefix("--node-mounts=").split(","))

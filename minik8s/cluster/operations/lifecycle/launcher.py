@@ -3,8 +3,8 @@
 import asyncio
 import os
 import shutil
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
@@ -18,8 +18,10 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.orchestration import Orchestrator
 from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.config import ClusterConfig, PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 from minik8s.componentbase.host import system
 
 _FIRST_FREE_PORT = 20500
@@ -74,20 +76,20 @@ class ClusterConfigFile:
         for note in self.notes:
             progress.note(note)
         self._fill_settings(options)
-        if stored and stored.host_is_node:
+        if stored and isinstance(stored.role, Joined):
             progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
             return up(options, progress)
-        options.settings |= podnetwork.settings(self._config, stored, progress.note)
+        options.config |= ClusterConfig(podnetwork.settings(self._config, stored, progress.note))
         if options.service_cidr is None:
             options.service_cidr = podnetwork.service_cidr(self._config, stored, progress.note)
         self._fill_nodes(options)
-        if options.settings["proxy"] == "nftables" and shutil.which("nft") is None:
+        if options.config.proxy_mode == "nftables" and shutil.which("nft") is None:
             raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")
         self._fill_control_plane(options)
         options.runtime = options.runtime or self._config.runtime
         options.layout = options.layout or self._config.layout
         _check_names(options, stored.all_node_names if stored else [])
-        published = stored.settings.get("published", []) if stored else []
+        published = stored.config.published if stored else []
         is_publishing = bool(pidfile.running(home, "published"))
         _check_ports(options, published if is_publishing else [])
         chosen_ports = _choose_free_ports(options, published, is_publishing=is_publishing)
@@ -97,7 +99,7 @@ class ClusterConfigFile:
             return result
         for note in (*chosen_ports, *settings.unread_mounts(self._config, result.spec.runtime)):
             progress.note(note)
-        asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))
+        asyncio.run(nodes.sync_labels_and_taints(result.home, dict(options.config.registrations)))
         self._load_images(result.home, progress)
         return result
 
@@ -107,36 +109,32 @@ class ClusterConfigFile:
         config = self._config
         for note in (*self.notes, *orchestrator.configure(options, config, self._folder, has_image=has_image)):
             progress.note(note)
-        wanted = settings.from_config(config, options.name, self._folder)
+        wanted = ClusterConfig(settings.from_config(config, options.name, self._folder))
         result = up(options, progress)
         if config.nodes and not options.dry_run:
             names = result.spec.node_names
-            registrations = dict(zip(names, wanted["nodes"].values(), strict=False))
+            registrations = dict(zip(names, wanted.registrations.values(), strict=False))
             asyncio.run(nodes.sync_labels_and_taints(result.home, registrations))
             progress.note(f"under {orchestrator.title} the nodes are named {', '.join(names)}")
         return result
 
     def _fill_settings(self, options: UpOptions) -> None:
-        options.settings = settings.from_config(self._config, options.name, self._folder) | options.settings
+        options.config = ClusterConfig(settings.from_config(self._config, options.name, self._folder)) | options.config
         if self._config.hollow:
-            options.settings["hollow"] = self._config.hollow.flags() | options.settings.get("hollow", {})
+            options.config.hollow = {**self._config.hollow.flags(), **options.config.hollow}
 
     def _fill_nodes(self, options: UpOptions) -> None:
         """Set the number of nodes. ``--nodes N`` keeps the file's first N nodes, and their published ports."""
-        has_hollow_nodes = options.hollow_nodes is not None or options.has_hollow_settings
+        has_hollow_nodes = options.hollow_nodes is not None or options.config.uses_hollow_nodes
         has_default_node = options.nodes is None and self._config.nodes is None
         if has_default_node and has_hollow_nodes and not system.LINUX:
             options.nodes = 0
         if options.nodes is None:
-            options.nodes = len(options.settings["names"])
+            options.nodes = len(options.config.node_names)
             return
-        names = options.settings["names"][: options.nodes]
-        options.settings["names"] = names
-        options.settings["published"] = [
-            [protocol, address, port, node, target]
-            for protocol, address, port, node, target in options.settings["published"]
-            if node in names
-        ]
+        names = options.config.node_names[: options.nodes]
+        options.config.node_names = names
+        options.config.published = [mapping for mapping in options.config.published if mapping.node in names]
 
     def _fill_control_plane(self, options: UpOptions) -> None:
         """Set the API port, and the numbers of members and API servers: by default one per control-plane node."""
@@ -173,7 +171,7 @@ def _odd_member_count(members: int) -> int:
 
 def _check_names(options: UpOptions, existing: list[str]) -> None:
     """Raise ClusterError if the file would rename a node of an existing cluster."""
-    names = options.settings["names"]
+    names = options.config.node_names
     if existing[: len(names)] != names[: len(existing)]:
         raise ClusterError(
             f"cluster {options.name} has nodes {', '.join(existing)}; nodes are not renamed: start over with "
@@ -181,9 +179,9 @@ def _check_names(options: UpOptions, existing: list[str]) -> None:
         )
 
 
-def _check_ports(options: UpOptions, already_published: list[list[Any]]) -> None:
+def _check_ports(options: UpOptions, already_published: Sequence[PortMapping]) -> None:
     """Raise ClusterError if a TCP port to publish is in use by anything but this cluster."""
-    for mapping in options.settings["published"]:
+    for mapping in options.config.published:
         protocol, address, port, node, target = mapping
         is_new = port > 0 and protocol == "tcp" and mapping not in already_published
         if is_new and not ports.is_free(port) and not ports.can_bind(address, port):
@@ -192,21 +190,23 @@ def _check_ports(options: UpOptions, already_published: list[list[Any]]) -> None
             )
 
 
-def _choose_free_ports(options: UpOptions, stored: list[list[Any]], *, is_publishing: bool) -> list[str]:
+def _choose_free_ports(options: UpOptions, stored: Sequence[PortMapping], *, is_publishing: bool) -> list[str]:
     """Give each mapping that has no host port the one that it had before, if that is available, or else a free one.
 
     Return a note for each, which is true once the cluster is up.
     """
     notes = []
-    mappings = options.settings["published"]
-    taken = {port for _, _, port, _, _ in mappings}
-    for index, (protocol, address, port, node, target) in enumerate(mappings):
-        if port > 0:
+    mappings = list(options.config.published)
+    taken = {mapping.port for mapping in mappings}
+    for index, mapping in enumerate(mappings):
+        if mapping.port > 0:
             continue
-        unclaimed = [old for _, _, old, _, _ in stored if old not in taken]
-        previous = next((old for old in unclaimed if [protocol, address, old, node, target] in stored), None)
+        unclaimed = [old.port for old in stored if old.port not in taken]
+        previous = next((port for port in unclaimed if mapping._replace(port=port) in stored), None)
         port = previous if previous and is_publishing else ports.choose(previous or _FIRST_FREE_PORT, taken)
         taken.add(port)
-        mappings[index] = [protocol, address, port, node, target]
-        notes.append(f"port {target}/{protocol} of {node} is published at {address}:{port}")
+        mappings[index] = mapping._replace(port=port)
+        target = f"port {mapping.node_port}/{mapping.protocol} of {mapping.node}"
+        notes.append(f"{target} is published at {mapping.address}:{port}")
+    options.config.published = mappings
     return notes

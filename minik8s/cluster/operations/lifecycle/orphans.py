@@ -16,6 +16,7 @@ from minik8s.cluster.host.networking import network
 from minik8s.cluster.state import origin, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES, Spec
+from minik8s.cluster.state.variants import Bridged, HostBridge, SharedNetwork
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
 
@@ -47,11 +48,12 @@ class Orphan:
 
     def spec(self) -> Spec:
         """Reconstruct as much of the spec as it takes to remove the cluster's pods and network."""
-        spec = Spec(self.home.name, bridged=self.slot is not None, slot=self.slot or 0, iptables=network.has_iptables())
+        spec = Spec(self.home.name, slot=self.slot or 0, iptables=network.has_iptables())
+        spec.network = SharedNetwork() if self.slot is None else HostBridge()
         names = {name for name, _ in self.processes}
         nodes = {name.removeprefix("kubelet-") for name in names if name.startswith("kubelet-")}
         nodes |= {namespace.removeprefix(spec.namespace("")) for namespace in self.namespaces()}
-        spec.settings["names"] = sorted(nodes - {"gateway-0"})
+        spec.config.node_names = sorted(nodes - {"gateway-0"})
         if "containerd" in names:
             spec.runtime = "containerd"
         else:  # perhaps; the native runtime's pods are looked for in any case
@@ -59,8 +61,8 @@ class Orphan:
                 spec.endpoint = dockerhost.resolve()
                 spec.runtime = "docker"
         if any(Path(MOUNT_NAMESPACES, namespace).exists() for namespace in self.namespaces()):
-            spec.settings["layout"] = "kubeadm"
-        if spec.bridged:
+            spec.config.layout = "kubeadm"
+        if isinstance(spec.network, Bridged):
             network.recover_subnets(spec)
         return spec
 

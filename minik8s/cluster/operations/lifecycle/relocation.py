@@ -14,8 +14,10 @@ from minik8s.cluster.planning import federation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory, origin
+from minik8s.cluster.state.config import PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined
 from minik8s.componentbase.host import programs, statefile, trees
 
 _COPYING = ".copying"
@@ -36,11 +38,12 @@ def needs_claim(home: Home, spec: Spec | None) -> bool:
 
 def claim(home: Home, spec: Spec | None, progress: Progress) -> None:
     """Detach an existing directory from the place where it last ran, if that is another. Changes and saves ``spec``."""
-    if spec and spec.host_is_node:
+    if spec and isinstance(spec.role, Joined):
         claim_joined(home, spec, progress)
     else:
         shared = "external etcd" if spec and spec.store.external_urls else ""
-        _claim(home, spec, progress, shared, rewrites_store=True, has_machines=bool(spec and spec.is_origin))
+        has_machines = spec is not None and spec.role.admits_machines
+        _claim(home, spec, progress, shared, rewrites_store=True, has_machines=has_machines)
 
 
 def claim_joined(home: Home, spec: Spec, progress: Progress) -> None:
@@ -178,13 +181,12 @@ def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy:
 
     userfiles.relocate(spec, home, former, progress, is_copy=is_copy)
     spec.name = home.name
-    settings = spec.settings
     address = spec.role.store_address
     is_on_another_machine = address and not rejoin.is_local(address)
     if has_machines and (is_copy or is_on_another_machine):
-        settings.pop("machines", None)
-        settings.pop("wireguard", None)
-        settings.pop("store", None)
+        del spec.config.machines
+        del spec.config.wireguard
+        del spec.config.store_address
         storepeers.save(home, storepeers.Record())
         progress.note("the machines that joined stay with the original; here their nodes become NotReady")
     if is_copy:
@@ -195,13 +197,15 @@ def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy:
 
 def _republish(spec: Spec, progress: Progress) -> None:
     """Move the published ports, which the original needs."""
-    published = spec.settings.get("published", [])
-    taken = {port for _, _, port, _, _ in published}
+    published = list(spec.config.published)
+    taken = {mapping.port for mapping in published}
     for index, (protocol, address, port, node, target) in enumerate(published):
         new_port = ports.choose(port, taken)
         taken.add(new_port)
-        published[index] = [protocol, address, new_port, node, target]
+        published[index] = PortMapping(protocol, address, new_port, node, target)
         progress.note(f"host port {port} is the original's: port {target} of {node} is published on {new_port}")
+    if published:
+        spec.config.published = published
 
 
 def _suspend_federation(home: Home, progress: Progress) -> None:

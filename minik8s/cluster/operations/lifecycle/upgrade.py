@@ -109,7 +109,7 @@ def _follow_ups(provider: Data, progress: Progress) -> Iterator[Phase]:
 
 def _verification(spec: Spec, journal: Journal, progress: Progress) -> Iterator[Phase]:
     yield verify.workloads(journal, progress, restarts_pods=False)
-    if isinstance(spec.layout, Kubeadm) or spec.has_addon_pods:  # the pods of DNS have restarted
+    if isinstance(spec.layout, Kubeadm) or spec.config.addon_pods:  # the pods of DNS have restarted
         yield verify.traffic(journal, progress)
 
 

@@ -29,6 +29,7 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase.host import diskspace, programs
 
 ENGINES = ("docker", "podman")
@@ -74,9 +75,9 @@ def run(home: Home, *arguments: str, stdin: int | None = None, loaded: list[Load
 
 
 def _shares_images(home: Home, spec: Spec) -> bool:
-    if spec.admits_machines:
+    if spec.role.admits_machines:
         return True
-    if not spec.settings.get("hosts"):
+    if not spec.config.hosts:
         return False
     from minik8s.cluster.machines import tokens
 
@@ -186,7 +187,7 @@ def _ask(home: Home, *arguments: str) -> str:
 
 
 def _as_store_owner(home: Home, work: Callable[[], programs.Result]) -> programs.Result:
-    return rootless.inside(home, work) if provider_of(home).spec.rootless else work()
+    return rootless.inside(home, work) if isinstance(provider_of(home).spec.network, Rootless) else work()
 
 
 def show_cache() -> int:

@@ -13,8 +13,10 @@ from minik8s.cluster.operations._machines import is_serving
 from minik8s.cluster.planning import machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Settings, Spec
+from minik8s.cluster.state.variants import Bridged, Joined
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 if TYPE_CHECKING:
@@ -30,8 +32,11 @@ def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
     stay removed.
     """
     missing = count - len(spec.node_names)
-    removed = spec.settings.get("removed", [])
-    return spec.nodes + max(0, missing - len(removed)), {"removed": removed[missing:]} if removed else {}
+    removed = spec.config.removed_nodes
+    update = ClusterConfig()
+    if removed:
+        update.removed_nodes = removed[missing:]
+    return spec.nodes + max(0, missing - len(removed)), update.as_stored()
 
 
 def running(home: Home) -> Spec:
@@ -65,7 +70,7 @@ async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = Fa
         )
     nodes = {name: obj for name, obj in nodes.items() if hollow.LABEL not in meta.labels(obj)}
     provider = provider_of(home)
-    if node in provider.spec.node_names and provider.spec.host_is_node:
+    if node in provider.spec.node_names and isinstance(provider.spec.role, Joined):
         raise ClusterError(f"{node} is this machine: mk8s down --name {home.name} takes it out of the cluster")
     if node in provider.spec.node_names:
         provider.require_removable(node)
@@ -150,7 +155,7 @@ async def delete_node(home: Home, node: str) -> list[str]:
         await _delete_nodes(client, nodes)
         if plane:
             await controlplanes.forget(client, plane.name)
-    if spec.bridged:
+    if isinstance(spec.network, Bridged):
         remaining = await listed(home, "nodes")
         provider_of(home).in_network(lambda: network.sync_routes(spec, remaining))
     return [*(f"store member {name}" for name in members), *(f"node/{name}" for name in nodes)]

@@ -19,7 +19,7 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Standalone
+from minik8s.cluster.state.variants import Bridged, Standalone
 from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -46,13 +46,14 @@ def prepare(spec: Spec, home: Home, progress: Progress, timeout: float | None) -
 
 def catch_up(spec: Spec, home: Home) -> None:
     """Adopt what changed while this machine was off: without that, its API server may be unable to read the store."""
-    if not spec.has_synced_settings:
+    if not spec.config.was_synced:
         return
     for _ in wait.attempts(_CATCH_UP_TIMEOUT, _CATCH_UP_INTERVAL):
         try:
-            stored = asyncio.run(sharedsettings.read(spec, home)).settings or {}
+            held = asyncio.run(sharedsettings.read(spec, home))
         except StoreUnavailable:
             continue
+        stored = held.settings or {}
         changed_there = sharedsettings.changed_settings(spec, stored)
         edited_here = sharedsettings.edits(spec)
         if to_adopt := {name: value for name, value in changed_there.items() if name not in edited_here}:
@@ -78,7 +79,7 @@ def publisher(spec: Spec, home: Home, progress: Progress, *, confirm: bool = Fal
 def share(spec: Spec, home: Home, progress: Progress, *, confirm: bool = False) -> None:
     """Publish the settings of a cluster that admits other machines."""
     edited = sharedsettings.edits(spec)
-    is_first_sync = not spec.has_synced_settings
+    is_first_sync = not spec.config.was_synced
     if not (edited or confirm or is_first_sync):
         return
     may_lack_gateway = is_first_sync and bool(spec.store.external_urls)
@@ -177,7 +178,7 @@ class _Rollout:
 def _external_urls(spec: Spec) -> list[str]:
     """Return an external etcd's URLs; none if it is at the address that this machine has only inside the cluster."""
     urls = spec.store.external_urls
-    is_internal = spec.bridged and any(f"//{spec.machine_address}:" in url for url in urls)
+    is_internal = isinstance(spec.network, Bridged) and any(f"//{spec.machine_address}:" in url for url in urls)
     return [] if is_internal else urls
 
 

@@ -66,7 +66,7 @@ async def run_async(
     async with Client(config, user_agent="mk8s-doctor", timeout=timeout) as client:
         session = Session(provider, client, timeout, nodes, outside_names=outside_names)
         try:
-            for step in _steps.WORKER_STEPS if session.spec.is_worker else _steps.STEPS:
+            for step in _steps.STEPS if session.spec.role.runs_control_plane else _steps.WORKER_STEPS:
                 record(await _attempt(step, session, report))
                 if report.failure:
                     break

@@ -17,6 +17,7 @@ from minik8s.cluster.operations.probe._session import Output, Session
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.net import socketerror
 
@@ -59,7 +60,7 @@ def _node_names(servers: Iterable[Server]) -> str:
 
 def _may_lack_users(session: Session) -> bool:
     """Return whether containers may have no user but root, as when a plain user has no subordinate ids."""
-    return session.spec.rootless or (session.provider.shares_host_network and not has_root())
+    return isinstance(session.spec.network, Rootless) or (session.provider.shares_host_network and not has_root())
 
 
 # -- the API, and pods --

@@ -22,6 +22,7 @@ from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 from minik8s.componentbase.host import statefile, trees
 
 Preparation = Callable[[Home, Spec, Progress], object]
@@ -29,9 +30,12 @@ Preparation = Callable[[Home, Spec, Progress], object]
 
 def preparation_of(spec: Spec) -> Preparation:
     """Choose how this machine checks its credentials and its address."""
-    if not spec.host_is_node:
-        return lambda home, spec, progress: _adopt(spec, progress, _move_origin)
-    return prepare_joined if machine.is_control_plane(spec) else prepare_worker
+    match spec.role:
+        case Worker():
+            return prepare_worker
+        case JoinedControlPlane():
+            return prepare_joined
+    return lambda home, spec, progress: _adopt(spec, progress, _move_origin)
 
 
 def prepare_joined(home: Home, spec: Spec, progress: Progress) -> None:
@@ -129,7 +133,7 @@ def is_local(address: str) -> bool:
 
 def adopt_address(spec: Spec, progress: Progress) -> bool:
     """Put this machine's address into ``spec`` if it no longer has the one there. Return whether that changed it."""
-    return _adopt(spec, progress, _move_joined if spec.host_is_node else _move_origin)
+    return _adopt(spec, progress, _move_joined if isinstance(spec.role, Joined) else _move_origin)
 
 
 def _adopt(spec: Spec, progress: Progress, move: Callable[[Spec, str, Progress], None]) -> bool:
@@ -143,20 +147,20 @@ def _adopt(spec: Spec, progress: Progress, move: Callable[[Spec, str, Progress],
 
 
 def _move_joined(spec: Spec, old: str, progress: Progress) -> None:
-    spec.settings["joined"]["address"] = _source_address(spec.settings["joined"]["first"])
+    spec.joined.address = _source_address(spec.joined.seed_address)
 
 
 def _move_origin(spec: Spec, old: str, progress: Progress) -> None:
     """An address from --listen may be a router's or a load balancer's, so it is not dropped unasked."""
-    settings = spec.settings
-    new = next((host for host in settings.get("hosts", ()) if ipv4(host) and is_local(host)), "")
-    if not new and spec.has_store_address and "gateway" not in iproute.route_to(old):
+    config = spec.config
+    new = next((host for host in config.hosts if ipv4(host) and is_local(host)), "")
+    if not new and config.store_address and "gateway" not in iproute.route_to(old):
         new = _source_address(old)
-        settings["hosts"] = [new, *(host for host in settings.get("hosts", ()) if host != old)]
+        config.hosts = [new, *(host for host in config.hosts if host != old)]
     if not new:
         progress.note(f"{old} is not this machine's address; if that changed: mk8s up --listen ADDRESS")
-    elif spec.has_store_address:
-        settings["store"] = new
+    elif config.store_address:
+        config.store_address = new
 
 
 def _source_address(destination: str) -> str:

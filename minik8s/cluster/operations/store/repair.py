@@ -316,7 +316,7 @@ def _repair_through(home: Home, live: storepeers.View, progress: Progress) -> bo
 def _expose_members(home: Home, spec: Spec, progress: Progress) -> None:
     """Give this machine's members an address that the others can reach."""
     if not spec.role.store_address:
-        spec.settings["store"] = machine.address(spec)  # a restore on another machine has dropped it
+        spec.config.store_address = machine.address(spec)  # a restore on another machine has dropped it
     rejoin.adopt_address(spec, progress)
     if not machine.address(spec) or not rejoin.is_local(machine.address(spec)):
         raise ClusterError("this machine has no address on its former network: join it as a new control plane")

@@ -10,6 +10,7 @@ from minik8s.cluster.machines import sharedsettings, storepeers
 from minik8s.cluster.operations.store import datadirs, livestore, repair, snapshots
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import ExternalStore
 from minik8s.kubeclient import ApiError, TransportError
 
 Reader = Callable[[], Mapping[str, bytes]]
@@ -18,7 +19,7 @@ Writer = Callable[[Mapping[str, bytes | None]], Path | None]
 
 def access(home: Home, spec: Spec) -> tuple[Reader, Writer]:
     """Choose how to read the store, and how to change it once the cluster has stopped and left its other machines."""
-    if spec.has_external_etcd:
+    if isinstance(spec.store, ExternalStore):
         return partial(_read_external, home, spec), partial(_write_external, home, spec)
     return partial(_read_local, home, spec), partial(_write_local, home, spec)
 
