@@ -29,7 +29,9 @@ def store(tmp_path):
 
 def provider_of(server):
     home = SimpleNamespace(name="demo", exists=lambda: True)
-    return SimpleNamespace(kubeconfig=server.kubeconfig, spec=Spec("demo", nodes=0), home=home)
+    return SimpleNamespace(
+        kubeconfig=server.kubeconfig, spec=Spec("demo", nodes=0), home=home, cluster_flag=" --cluster-name demo"
+    )
 
 
 async def test_a_webhook_whose_pods_may_still_start_is_not_definite(store, pki, tmp_path):  # noqa: F811
