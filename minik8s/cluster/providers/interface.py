@@ -395,6 +395,11 @@ class Advice(Handle):
         """What this cluster lacks on this host; empty if nothing."""
         return ""
 
+    @property
+    def data_place(self) -> str:
+        """Where a stopped cluster's data and logs are, as the end of a sentence."""
+        return str(self.home.path)
+
     def repair_advice(self) -> str:
         """Return the lines that end the error of a failed resume, if the cluster must run on to be repaired."""
         return ""

@@ -75,8 +75,7 @@ def recover(start: Start, error: BaseException) -> str:
         startup.progress.note("interrupted: taking down what was started")
     down.abort_start(startup.home, startup.progress, discard=fate is not Fate.STOP, purge=fate is Fate.PURGE)
     if fate is Fate.STOP and startup.launched and isinstance(error, ClusterError):
-        place = startup.home.path if provider.is_beside_data else "Docker: see mk8s logs COMPONENT"
-        return f"the started processes were stopped; data and logs are kept in {place}"
+        return f"the started processes were stopped; data and logs are kept in {provider.data_place}"
     return ""
 
 

@@ -622,6 +622,10 @@ class ComposeProvider(Provider):
 
     # -- Advice --
 
+    @property
+    def data_place(self) -> str:
+        return "Docker: see mk8s logs COMPONENT"
+
     def repair_advice(self) -> str:
         if not self.is_running():
             return ""
