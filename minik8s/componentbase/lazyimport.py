@@ -21,6 +21,8 @@ from typing import Any, Union, cast
 _UNUSED = {
     "uvicorn.main": "Server main run",  # take Server from uvicorn.server
     "logging.config": "",  # uvicorn's; it brings pickle and socketserver
+    "configparser": "RawConfigParser",  # uvicorn's too
+    "hpack.huffman_table": "decode_huffman",  # for the rare strings that our own decoder leaves to it
     # Starlette's, for error pages, cookies and files.
     "html": "escape",
     "http.client": "",

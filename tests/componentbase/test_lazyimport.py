@@ -84,7 +84,8 @@ page = fastapi.responses.FileResponse("page.html")
 page.set_cookie("name", "value")
 assert (page.media_type, page.headers["set-cookie"][:10]) == ("text/html", "name=value")
 assert fastapi.HTTPException(404).detail == "Not Found"
-import html.parser
+import hpack, html.parser
+assert hpack.Decoder().decode(hpack.Encoder().encode([("name", "value")])) == [("name", "value")]
 assert html.unescape(html.escape("<")) == "<"
 for name in lazyimport._UNUSED.keys() & sys.modules.keys():
     sys.modules[name].__loader__.load()
