@@ -16,6 +16,7 @@ jobs:
           - docker-oldest
           - docker-unstable
           - guest
+          - guest-arm64
           - machines
           - matrix
           - operations-1

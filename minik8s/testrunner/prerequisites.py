@@ -63,8 +63,11 @@ SUITE = {
 _DEFAULT_TIER = ("busybox", "conntrack", "curl", "git", "ip", "iptables", "kubectl", "mke2fs", "nft", "ps")
 GUEST = {
     "debootstrap": "debootstrap debian-archive-keyring",
+    "fdtput": "device-tree-compiler",
     "git": "git",
     "mke2fs": SUITE["mke2fs"],
+    "qemu-aarch64-static": "qemu-user-static",
+    "qemu-system-aarch64": "qemu-system-arm",
     "qemu-system-x86_64": "qemu-system-x86",
     "ssh": "openssh-client",
 }

@@ -1,10 +1,12 @@
 """Debian roots on the host: bootstrapping, caching, and running commands in them."""
 
+import contextlib
 import hashlib
 import os
 import shutil
 import subprocess
-from collections.abc import Callable
+import tempfile
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 SUITE = "trixie"
@@ -24,7 +26,17 @@ _DPKG_OPTIONS = """force-unsafe-io
 path-exclude /usr/share/doc/*
 path-exclude /usr/share/man/*
 path-exclude /usr/share/locale/*
+path-exclude /usr/lib/modules/*/kernel/sound/*
+path-exclude /usr/lib/modules/*/kernel/drivers/*.ko*
+path-include /usr/lib/modules/*/kernel/drivers/*virtio*
+path-include /usr/lib/modules/*/kernel/drivers/block/loop.ko*
+path-include /usr/lib/modules/*/kernel/drivers/char/hw_random/rng-core.ko*
+path-include /usr/lib/modules/*/kernel/drivers/net/dummy.ko*
+path-include /usr/lib/modules/*/kernel/drivers/net/net_failover.ko*
+path-include /usr/lib/modules/*/kernel/drivers/net/tun.ko*
+path-include /usr/lib/modules/*/kernel/drivers/net/veth.ko*
 """
+_ARM64_HANDLER = Path("/usr/lib/binfmt.d/qemu-aarch64.conf")
 
 
 def call(*command, **options):
@@ -51,6 +63,7 @@ def run_in(root: Path, script: str, *, upper: Path | None = None) -> str:
         "LC_ALL": "C.UTF-8",
         "DEBIAN_FRONTEND": "noninteractive",
         "PIP_CERT": "/run/host-ca.crt",
+        "QEMU_CPU": "cortex-a76",  # the default has pointer authentication, which is slow to emulate
     }
     enter = _ENTER
     if upper:
@@ -61,6 +74,22 @@ def run_in(root: Path, script: str, *, upper: Path | None = None) -> str:
         enter = 'mount -t overlay overlay -o "lowerdir=$0,upperdir=$UPPER,workdir=$WORK" "$0"' + enter
     namespaces = ("unshare", "--mount", "--pid", "--fork", "--kill-child")
     return call(*namespaces, "sh", "-ec", enter, root, _HOST_CA_BUNDLE, script, env=environment)
+
+
+@contextlib.contextmanager
+def running_programs_of(architecture: str) -> Iterator[None]:
+    """Let the host run that architecture's programs in a chroot, for the duration of the block."""
+    if architecture == "amd64":
+        yield
+        return
+    with tempfile.TemporaryDirectory() as handlers, contextlib.ExitStack() as stack:
+        call("mount", "-t", "binfmt_misc", "binfmt_misc", handlers)
+        stack.callback(call, "umount", handlers)
+        handler = Path(handlers, _ARM64_HANDLER.stem)
+        if not handler.exists():  # systemd registers it
+            Path(handlers, "register").write_text(_ARM64_HANDLER.read_text().strip())
+            stack.callback(handler.write_text, "-1")
+        yield
 
 
 def install(*packages: str) -> str:
@@ -81,15 +110,18 @@ def cached(name: str, recipe: str, build: Callable[[Path], None]) -> Path:
     return target
 
 
-def minimal_root() -> Path:
+def minimal_root(architecture: str) -> Path:
     """debootstrap's minbase with package lists. Packages installed in it start no service."""
 
     def build(root: Path) -> None:
-        call("debootstrap", "--variant=minbase", SUITE, root, MIRROR)
+        call("debootstrap", "--variant=minbase", "--foreign", f"--arch={architecture}", SUITE, root, MIRROR)
+        run_in(root, "/debootstrap/debootstrap --second-stage")
+        (root / "etc/apt/sources.list").write_text(f"deb {MIRROR} {SUITE} main\n")
+        (root / "etc/apt/apt.conf.d/slim").write_text('Acquire::Languages "none";\n')
         (root / "etc/dpkg/dpkg.cfg.d/slim").write_text(_DPKG_OPTIONS)
         policy = root / "usr/sbin/policy-rc.d"
         policy.write_text("#!/bin/sh\nexit 101\n")
         policy.chmod(0o755)
         run_in(root, "apt-get clean")
 
-    return cached("debian", SUITE + _DPKG_OPTIONS, build)
+    return cached(f"debian-{architecture}", SUITE + _DPKG_OPTIONS, build)

@@ -1,11 +1,9 @@
-"""One guest for all tests. ``MK8S_GUEST`` names one that ``python -m tests.guest`` keeps running."""
-
-import os
-from pathlib import Path
+"""One guest for all tests of x86-64, and accounts in it that must leave nothing behind."""
 
 import pytest
 
 from tests.guest import vm
+from tests.guest.architectures import AMD64
 
 #: One line for each thing that a cluster could leave behind.
 INVENTORY = r"""
@@ -29,11 +27,8 @@ def pytest_collection_modifyitems(config, items):
 
 @pytest.fixture(scope="session")
 def guest():
-    if directory := os.environ.get("MK8S_GUEST"):
-        yield vm.Guest(Path(directory))
-        return
-    with vm.booted() as booted:
-        yield booted
+    with vm.running(AMD64) as guest:
+        yield guest
 
 
 class Account:

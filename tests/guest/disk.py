@@ -5,6 +5,7 @@ from pathlib import Path
 
 from minik8s.apiserver.openapi import descriptions
 from tests.guest import chroot, images
+from tests.guest.architectures import Architecture
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 #: In the guest.
@@ -12,16 +13,15 @@ CLONE = "/home/user/minik8s"
 
 _PACKAGES = (
     "systemd", "systemd-sysv", "systemd-resolved", "udev", "dbus", "dbus-user-session", "libpam-systemd", "polkitd", "kmod",
-    "zstd", "initramfs-tools", "linux-image-cloud-amd64", "apparmor", "ca-certificates", "openssh-server", "sudo", "procps",
-    "curl", "python3-venv", "iptables", "nftables", "conntrack", "iproute2", "uidmap", "ufw", "dnsmasq-base",
-    "docker.io", "docker-cli", "docker-buildx", "docker-compose", "containerd", "containernetworking-plugins",
+    "zstd", "initramfs-tools", "ca-certificates", "openssh-server", "sudo", "procps", "curl", "python3-venv", "iptables",
+    "nftables", "conntrack", "iproute2", "uidmap", "dnsmasq-base", "docker.io", "docker-cli", "containerd",
 )  # fmt: skip
-_INSTALL = f"""
+_INSTALL = """
 mkdir -p /etc/initramfs-tools/conf.d
-echo MODULES=list >/etc/initramfs-tools/conf.d/guest
+printf '%s\\n' MODULES=list COMPRESSLEVEL=1 >/etc/initramfs-tools/conf.d/guest
 printf '%s\\n' virtio_pci virtio_blk ext4 crc32c_generic >/etc/initramfs-tools/modules
 apt-get update -qq
-{chroot.install(*_PACKAGES)}
+{install}
 apt-get clean
 """
 _PREPARE_CLONE = f"""
@@ -29,7 +29,8 @@ cd {CLONE}
 chown -R user:user /home/user
 runuser -u user -- sh -ec '
     ./mk8s --help >/dev/null
-    .venv/bin/python -m compileall -q */
+    .venv/bin/python -m compileall -q -j 0 apiserver cli controllers etcd_raft kubelet minik8s proxy scheduler
+    [ -e /usr/libexec/docker/cli-plugins/docker-compose ] || exit 0  # only its image needs the wheels
     .venv/bin/python -P minik8s/_installer/lock.py . docker otlp >.venv/pins.txt
     cmp -s .venv/pins.txt wheels/pins.txt ||
         {{ .venv/bin/python -m pip download -q --dest wheels --no-deps --requirement .venv/pins.txt &&
@@ -40,33 +41,35 @@ runuser -u user -- sh -ec '
 """
 
 
-def system_root() -> Path:
+def system_root(architecture: Architecture) -> Path:
+    script = _INSTALL.format(install=chroot.install(*_PACKAGES, *architecture.packages))
+
     def build(root: Path) -> None:
-        chroot.call("cp", "-a", "-T", chroot.minimal_root(), root)
-        chroot.run_in(root, _INSTALL)
+        chroot.call("cp", "-a", "-T", chroot.minimal_root(architecture.name), root)
+        chroot.run_in(root, script)
 
-    return chroot.cached("system", _INSTALL, build)
+    return chroot.cached(f"system-{architecture.name}", script, build)
 
 
-def prepare(public_key: Path) -> Path:
+def prepare(architecture: Architecture, public_key: Path) -> Path:
     """Bring the cached root up to date with the work tree; return it."""
-    root = system_root()
+    root = system_root(architecture)
     files = root / "usr/local/lib/guest"
     shutil.copytree(Path(__file__).with_name("files"), files, dirs_exist_ok=True)
     shutil.copy(public_key, files / "key.pub")
     shutil.rmtree(root / "srv/hub", ignore_errors=True)
-    shutil.copytree(images.hub_directory(), root / "srv/hub")
+    shutil.copytree(images.hub_directory(architecture), root / "srv/hub")
     chroot.run_in(root, "bash /usr/local/lib/guest/configure.sh")
     copy_work_tree(root)
     return root
 
 
 def copy_work_tree(root: Path) -> None:
-    """Replace the guest's clone. Its environment and downloaded wheels stay."""
+    """Replace the guest's clone. Its environment, its downloaded wheels and its compiled files stay."""
     clone = root / CLONE.lstrip("/")
     clone.mkdir(exist_ok=True)
-    chroot.call("find", clone, "-mindepth", "1", "-maxdepth", "1", "!", "-name", ".venv", "!", "-name", "wheels",
-                "-exec", "rm", "-rf", "{}", "+")  # fmt: skip
+    kept = ("(", "-name", ".venv", "-o", "-name", "wheels", "-o", "-name", "__pycache__", ")", "-prune")
+    chroot.call("find", clone, *kept, "-o", "!", "-type", "d", "-exec", "rm", "{}", "+")
     listed = "git ls-files -z --cached --others --exclude-standard -- ':!tests'"
     copy = f'{listed} | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"'
     chroot.call("bash", "-o", "pipefail", "-c", copy, clone, cwd=REPOSITORY)

@@ -10,9 +10,11 @@ import json
 import shutil
 import tempfile
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from tests.guest import chroot
+from tests.guest.architectures import Architecture
 
 _OCI = "application/vnd.oci.image"
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -22,6 +24,16 @@ _OMITTED = (
     "./usr/share/man/*", "./usr/share/locale/*", "./usr/share/info/*", "./usr/share/i18n/*", "./usr/share/perl*",
     "./usr/lib/*/perl*", "./usr/lib/*/gconv/*", "*/libperl*", "*/libapt*", "*/libLLVM*", "*/libz3*", "*/bitcode/*", "*/llvmjit*",
 )  # fmt: skip
+#: As in the index of an official image, where "unknown" is an attestation.
+_PLATFORMS = (
+    {"os": "linux", "architecture": "amd64"},
+    {"os": "unknown", "architecture": "unknown"},
+    {"os": "linux", "architecture": "arm", "variant": "v7"},
+    {"os": "linux", "architecture": "arm64", "variant": "v8"},
+    {"os": "linux", "architecture": "386"},
+)
+#: A diff ID and a descriptor.
+Layer = tuple[str, dict[str, object]]
 
 
 @dataclass(frozen=True)
@@ -97,18 +109,20 @@ PYTHON = Image(
 IMAGES = (NGINX, REDIS, POSTGRES, PYTHON)
 
 
-def hub_directory() -> Path:
-    return chroot.cached("images", repr((IMAGES, _OMITTED)), _build_all)
+def hub_directory(architecture: Architecture) -> Path:
+    wanted = [image for image in IMAGES if image.name in architecture.images]
+    recipe = repr((wanted, _OMITTED, _PLATFORMS))
+    return chroot.cached(f"images-{architecture.name}", recipe, partial(_build_all, wanted, architecture.name))
 
 
-def _build_all(hub: Path) -> None:
-    root = chroot.minimal_root()
+def _build_all(wanted: list[Image], architecture: str, hub: Path) -> None:
+    root = chroot.minimal_root(architecture)
     (hub / "blobs").mkdir()
     with tempfile.TemporaryDirectory(dir=chroot.CACHE) as name:
         scratch = Path(name)
         (scratch / "empty").mkdir()
         debian, empty = _layer(hub, root), _layer(hub, scratch / "empty")
-        for image in IMAGES:
+        for image in wanted:
             packages = scratch / image.name.partition(":")[0]
             chroot.run_in(root, f"apt-get update -qq\n{image.script}", upper=packages)
             # Build steps that change nothing all yield the same layer, and official images repeat it.
@@ -121,11 +135,11 @@ def _build_all(hub: Path) -> None:
                 script.chmod(0o755)
                 layers.append(_layer(hub, script.parents[3]))
                 config["Entrypoint"] = [script.name]
-            _publish(hub, image.name, config, layers)
+            _publish(hub, image.name, architecture, config, layers)
 
 
-def _layer(hub: Path, directory: Path) -> tuple[str, dict[str, object]]:
-    """Store a directory as a layer; return its diff ID and its descriptor."""
+def _layer(hub: Path, directory: Path) -> Layer:
+    """Store a directory as a layer."""
     with tempfile.NamedTemporaryFile(dir=hub) as archive:
         for path in chroot.call("find", directory, "-type", "c", "-not", "-path", "*/dev/*").splitlines():
             whiteout = Path(path)  # overlayfs marks a deletion with a character device
@@ -137,18 +151,22 @@ def _layer(hub: Path, directory: Path) -> tuple[str, dict[str, object]]:
     return _digest(content), _blob(hub, f"{_OCI}.layer.v1.tar+gzip", gzip.compress(content, 1, mtime=0))
 
 
-def _publish(hub: Path, name: str, config: dict[str, object], layers: list[tuple[str, dict[str, object]]]) -> None:
+def _publish(hub: Path, name: str, architecture: str, config: dict[str, object], layers: list[Layer]) -> None:
+    """Write an index of several platforms. The images of the other architectures have only the last layer."""
+
     def document(kind: str, **content: object) -> dict[str, object]:
         media_type = f"{_OCI}.{kind}.v1+json"
         return _blob(hub, media_type, json.dumps({"schemaVersion": 2, "mediaType": media_type, **content}).encode())
 
-    platform = {"os": "linux", "architecture": "amd64"}
-    rootfs = {"type": "layers", "diff_ids": [diff_id for diff_id, _ in layers]}
-    described = _blob(
-        hub, f"{_OCI}.config.v1+json", json.dumps({**platform, "config": config, "rootfs": rootfs}).encode()
-    )
-    manifest = document("manifest", config=described, layers=[descriptor for _, descriptor in layers])
-    index = document("index", manifests=[{**manifest, "platform": platform}])
+    def manifest(platform: dict[str, str]) -> dict[str, object]:
+        own = layers if platform["architecture"] == architecture else layers[-1:]
+        rootfs = {"type": "layers", "diff_ids": [diff_id for diff_id, _ in own]}
+        content = json.dumps({**platform, "config": config, "rootfs": rootfs}).encode()
+        described = _blob(hub, f"{_OCI}.config.v1+json", content)
+        descriptors = [descriptor for _, descriptor in own]
+        return document("manifest", config=described, layers=descriptors) | {"platform": platform}
+
+    index = document("index", manifests=[manifest(platform) for platform in _PLATFORMS])
     tag = hub / "tags/library" / name.replace(":", "/")
     tag.parent.mkdir(parents=True)
     shutil.copy(hub / "blobs" / str(index["digest"]), tag)

@@ -2,7 +2,7 @@
 
 import contextlib
 import fcntl
-import re
+import os
 import shlex
 import shutil
 import socket
@@ -13,9 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.guest import chroot, disk
+from tests.guest.architectures import Architecture
 
-#: The guest's clock runs this many times slower than the host's, so that third-party deadlines hold under emulation.
-CLOCK_SLOWDOWN = 5
 _BOOT_SECONDS = 900
 
 
@@ -54,16 +53,23 @@ class Guest:
         return (self.directory / "console.log").read_text(errors="replace")[-4000:]
 
 
+def running(architecture: Architecture) -> contextlib.AbstractContextManager[Guest]:
+    """A new guest, unless ``MK8S_GUEST`` names one that ``python -m tests.guest`` keeps running."""
+    directory = os.environ.get("MK8S_GUEST")
+    return contextlib.nullcontext(Guest(Path(directory))) if directory else booted(architecture)
+
+
 @contextlib.contextmanager
-def booted() -> Iterator[Guest]:
+def booted(architecture: Architecture) -> Iterator[Guest]:
     """Build what is not cached, and boot. Nothing that happens in the guest outlives it."""
     chroot.CACHE.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="mk8s-guest-", dir="/var/tmp") as name:
         guest = Guest(Path(name))
-        _write_disk(guest.directory)
+        _write_disk(architecture, guest.directory)
         port = _write_ssh_config(guest.directory)
         print(f"guest: booting; the console is in {name}/console.log", flush=True)
-        with subprocess.Popen(_qemu(port), cwd=name, stdin=subprocess.DEVNULL) as qemu:
+        command = [*architecture.emulator(guest.directory), *_devices(port)]
+        with subprocess.Popen(command, cwd=name, stdin=subprocess.DEVNULL) as qemu:
             try:
                 _wait_for_boot(guest, qemu)
                 yield guest
@@ -71,11 +77,12 @@ def booted() -> Iterator[Guest]:
                 qemu.kill()
 
 
-def _write_disk(directory: Path) -> None:
+def _write_disk(architecture: Architecture, directory: Path) -> None:
     chroot.call("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key")
     with (chroot.CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        root = disk.prepare(directory / "key.pub")
+        with chroot.running_programs_of(architecture.name):
+            root = disk.prepare(architecture, directory / "key.pub")
         disk.write(root, directory / "disk.img")
         for name in ("vmlinuz", "initrd.img"):
             shutil.copy(max((root / "boot").glob(f"{name}-*")), directory / name)
@@ -100,18 +107,11 @@ def _write_ssh_config(directory: Path) -> int:
     return port
 
 
-def _qemu(ssh_port: int) -> list[str]:
-    megahertz = re.search(r"cpu MHz\s*: (\d+)", Path("/proc/cpuinfo").read_text())
-    clock = f"tsc_early_khz={int(megahertz[1]) * 1000 * CLOCK_SLOWDOWN}" if megahertz else ""
-    kernel_line = (
-        f"root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 mitigations=off tsc=reliable clocksource=tsc {clock}"
-    )
+def _devices(ssh_port: int) -> list[str]:
     return [
-        "qemu-system-x86_64", "-accel", "tcg,thread=multi,tb-size=1024", "-cpu", "Westmere", "-smp", "2", "-m", "4096",
-        "-nodefaults", "-display", "none", "-serial", "file:console.log",
-        "-kernel", "vmlinuz", "-initrd", "initrd.img", "-append", kernel_line,
+        "-accel", "tcg,thread=multi,tb-size=1024", "-serial", "file:console.log", "-kernel", "vmlinuz", "-initrd", "initrd.img",
         "-drive", "file=disk.img,format=raw,if=virtio,cache=unsafe", "-device", "virtio-rng-pci",
-        "-netdev", f"user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:{ssh_port}-:22", "-device", "virtio-net-pci,netdev=net",
+        "-netdev", f"user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:{ssh_port}-:22", "-device", "virtio-net-pci,netdev=net,romfile=",
     ]  # fmt: skip
 
 

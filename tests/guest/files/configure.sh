@@ -24,12 +24,14 @@ systemctl enable --quiet internet systemd-networkd systemd-resolved
 systemctl mask --quiet systemd-networkd-wait-online apt-daily.timer apt-daily-upgrade.timer e2scrub_reap fstrim.timer
 
 # The hub's CA is in the system trust store and nowhere else, like a company's.
+[ ! -e /etc/hub/trusted ] || exit 0
 mkdir -p /etc/hub
-key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30)
+key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650)
 openssl req -quiet -x509 "${key[@]}" -subj /CN=guest-ca -addext keyUsage=critical,keyCertSign \
     -keyout /etc/hub/ca.key -out /usr/local/share/ca-certificates/guest.crt
 openssl req -quiet -x509 "${key[@]}" -subj /CN=hub -CA /usr/local/share/ca-certificates/guest.crt -CAkey /etc/hub/ca.key \
     -addext basicConstraints=CA:FALSE \
     -addext subjectAltName=DNS:registry-1.docker.io,DNS:auth.docker.io,DNS:production.cloudflare.docker.com \
     -keyout /etc/hub/hub.key -out /etc/hub/hub.crt
-update-ca-certificates --fresh >/dev/null
+update-ca-certificates >/dev/null
+touch /etc/hub/trusted
