@@ -136,13 +136,14 @@ def _up(options: UpFlags) -> int:
 
     progress = Progress()
     start = up_config.read(options)
-    if (home := Home(options.name)).exists() and not options.dry_run:
+    if (home := Home(options.name)).exists():
         from minik8s.cluster.operations.lifecycle import booting  # a new cluster does not need this import
 
-        _note_changed_environment(home, progress)
+        if not options.dry_run:
+            _note_changed_environment(home, progress)
         shape = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
         is_unchanged = all(value is None for value in shape) and not options.listen and not up_config.upstream(options)
-        booting.prepare(home, progress, options.timeout or None, is_unchanged=is_unchanged)
+        booting.prepare(home, progress, options.timeout or None, is_unchanged=is_unchanged, dry_run=options.dry_run)
     if joined_node.has_joined(Home(options.name)) and not up_config.changes_cluster_settings(options):
         return joined_node.up(options, progress)
 

@@ -129,12 +129,19 @@ def enable(home: Home) -> str:
     return f"wrote {file}: the cluster comes back {when}; mk8s down removes it"
 
 
-def update(home: Home) -> bool:
-    """Make a unit of an earlier release retry, and keep the rest of it. Return whether there was such a unit."""
+def is_outdated(home: Home) -> bool:
+    """Return whether an earlier release wrote the cluster's unit, which does not retry."""
     file = unit(home)
     content = os.fsdecode(file.read_bytes()) if os.path.exists(file) else ""
-    if not content.startswith(_UNIT.partition("\n")[0]) or "\nRestart=" in content:
+    return content.startswith(_UNIT.partition("\n")[0]) and "\nRestart=" not in content
+
+
+def update(home: Home) -> bool:
+    """Make a unit of an earlier release retry, and keep the rest of it. Return whether there was such a unit."""
+    if not is_outdated(home):
         return False
+    file = unit(home)
+    content = os.fsdecode(file.read_bytes())
     statefile.write(file, os.fsencode(content.replace("\n[Service]\n", f"\n{_RETRY}", 1)), mode=0o644)
     file.chmod(0o644)
     _systemctl("daemon-reload")

@@ -10,8 +10,9 @@ import pytest
 
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import joining
+from minik8s.cluster.operations.lifecycle import booting, joining
 from minik8s.cluster.processes import boot
+from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -89,6 +90,21 @@ def test_join_starts_its_unit_so_that_the_first_shutdown_stops_the_node(said, mo
     credentials = ["--token=abcdef.0123456789abcdef", f"--discovery-token-ca-cert-hash=sha256:{'0' * 64}"]
     assert run("join", ["first.example:6443", "--name=shop", "--boot", *credentials]) == 0
     assert said.read_text().endswith(f"start {boot.unit(Home('shop')).name}\n")
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_up_updates_an_old_unit_in_a_phase_that_a_dry_run_lists(said, dry_run):
+    home = Home("shop", said.parent / "home")
+    home.create()
+    Spec("shop").save(home)
+    boot.enable(home)
+    boot.unit(home).write_text(boot.unit(home).read_text().replace("Restart=on-failure\n", ""))
+    progress = Progress(quiet=True)
+    notes = []
+    progress.note = notes.append
+    booting.prepare(home, progress, None, is_unchanged=False, dry_run=dry_run)
+    assert boot.is_outdated(home) == dry_run
+    assert [note.partition(" make ")[0] for note in notes] == (["boot-unit: would"] if dry_run else [])
 
 
 def test_a_unit_of_an_earlier_release_learns_to_retry_and_keeps_the_rest(said):

@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import _site, up
 from minik8s.cluster.processes import boot, control
 from minik8s.cluster.progress import Progress
@@ -23,16 +24,20 @@ from minik8s.componentbase import wait
 _POLL_SECONDS = 1.0
 
 
-def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchanged: bool) -> None:
-    """Wait for a plausible clock and, if ``up`` leaves the cluster unchanged, for the machines that this one needs."""
+def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchanged: bool, dry_run: bool = False) -> None:
+    """Wait for a plausible clock and, if ``up`` leaves the cluster unchanged, for the machines that this one needs.
+
+    Before that, have the boot unit of an earlier release retry. A ``dry_run`` lists that, and waits for nothing.
+    """
     spec = Spec.load(home)
     if not provider_for(home, spec).is_beside_data:  # its containers have their engine's clock and network
         return
     try:
-        if boot.BOOTED.is_dir() and boot.update(home):
-            progress.done(f"{boot.unit(home)} now tries again if the start fails")
+        _site.run(_boot_unit(home, progress), home, progress, dry_run=dry_run)
     except (ClusterError, OSError) as error:
         progress.note(f"{boot.unit(home)} is not up to date: {error}")
+    if dry_run:
+        return
     _await_clock(home, spec, progress, timeout)
     if is_unchanged and isinstance(spec.store, ExternalStore):
         from minik8s.cluster.operations.nodes import settingssync  # a cluster on one machine does not need this import
@@ -40,6 +45,17 @@ def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchang
         settingssync.await_external_etcd(spec, progress, timeout or math.inf)
     elif is_unchanged and spec.role.admits_machines:
         _await_machines(home, spec, progress, timeout)
+
+
+def _boot_unit(home: Home, progress: Progress) -> list[Phase]:
+    if not (boot.BOOTED.is_dir() and boot.is_outdated(home)):
+        return []
+
+    def update() -> None:
+        if boot.update(home):
+            progress.done(f"{boot.unit(home)} now tries again if the start fails")
+
+    return [Phase("boot-unit", f"make {boot.unit(home)} try again if the start fails", update, undo=Undo.NO_CHANGE)]
 
 
 def _await_clock(home: Home, spec: Spec, progress: Progress, timeout: float | None) -> None:
