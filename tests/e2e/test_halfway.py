@@ -40,7 +40,8 @@ def test_each_journal_of_the_previous_release_is_finished(previous_release, clus
         killed = subprocess.run(faulty, cwd=previous_release, env=cluster.environment, capture_output=True, text=True)
         assert killed.returncode == -signal.SIGKILL, killed.stdout + killed.stderr
         [problem] = unfinished()
-        assert f"phase {phase}; unless it still runs, repeat it: mk8s {arguments[0]}" in problem
+        assert f"phase {phase}; unless it still runs, " in problem
+        assert f"repeat it: mk8s {arguments[0]}" in problem
         cluster.mk8s(*arguments, timeout=600)
         assert not unfinished()
 
@@ -55,6 +56,19 @@ def test_each_journal_of_the_previous_release_is_finished(previous_release, clus
 
     kill_and_finish("supervisor", "upgrade")
     kill_and_finish("keys", "rotate-ca")
+
+    kill_and_finish("add", "node", "add")
+    assert cluster.spec.node_names == ["node-1", "node-2"]
+    kill_and_finish("drain", "node", "remove", "node-2")
+    assert cluster.spec.node_names == ["node-1"]
+
+    cluster.mk8s("snapshot", "save", "saved", "--name", cluster.name)
+    kill_and_finish("write", "snapshot", "restore", "saved")
+
+    backup = str(tmp_path / "saved.tgz")
+    cluster.mk8s("backup", "save", backup, "--name", cluster.name)
+    kill_and_finish("stop", "backup", "restore", backup, "--replace")
+    assert "the restored workloads are ready" in cluster.up().stdout
 
     assert eventually(lambda: cluster.kubectl("exec", "deployment/web", "--", "echo", "up"), "web runs") == "up\n"
     eventually(cluster.healthy, "the cluster is healthy", 120)
