@@ -98,6 +98,14 @@ class Home:
         return self.run / "restored.json"
 
     @property
+    def unverified_workloads(self) -> Path:
+        """The same file, which also has those that an operation could not verify. A clone's is beside its journals."""
+        if not self.clone:
+            return self.unverified_restore
+        folder, prefix = self._journal_place()
+        return folder / f"{prefix}workloads.unverified"
+
+    @property
     def containerd(self) -> Path:
         """The directory of the cluster's own containerd, with its images and containers."""
         return self.path / "containerd"

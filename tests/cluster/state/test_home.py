@@ -32,8 +32,10 @@ def test_a_clones_home_finds_the_journals_of_the_previous_release(tmp_path, clon
     ours = folder / f".operation-{hashlib.sha256(bytes(clone)).hexdigest()[:8]}-rotate-ca.json"
     for file in (ours, folder / ".operation-00000000-upgrade.json"):
         file.touch()
+    home.unverified_workloads.touch()
 
     assert home.is_external
+    assert home.unverified_workloads.parent == folder
     assert home.journals() == {"rotate-ca": ours}
     assert home.journal("rotate-ca") == ours
     assert not home.path.exists()

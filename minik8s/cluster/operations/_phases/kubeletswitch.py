@@ -42,13 +42,17 @@ def verification(nodes: Collection[str], journal: Journal, progress: Progress) -
         cluster = provider_of(journal.home)
         if not (before and verify.await_return(cluster, before, progress, restarts=restarts, is_settled=is_settled)):
             return
+        are_earlier_ones_ready = verify.recheck(journal.home, progress)
         if waiting := sorted(without_image.intersection(before["ready"])):
             progress.note(f"these workloads wait for an image, which mk8s image load provides: {', '.join(waiting)}")
-        else:
+        elif are_earlier_ones_ready:
             progress.done("the workloads that were ready are ready again")
 
+    def postpone() -> None:
+        verify.keep(journal.home, journal.facts.get(_FACT))
+
     description = "wait until the workloads that are ready now are ready again, or lack an image"
-    return Phase("verify-workloads", description, wait, check=check, undo=Undo.NO_CHANGE)
+    return Phase("verify-workloads", description, wait, check=check, undo=Undo.NO_CHANGE, postpone=postpone)
 
 
 def _lacks_image(pod: Object) -> bool:

@@ -1,7 +1,8 @@
 """The verification that ends every operation: the workloads that were ready must be ready again.
 
 First each restarted component must have acted (:mod:`.firstsync`). Then the pods, their controllers and the nodes are
-compared with a record from before the first change (:mod:`.replicas`).
+compared with a record from before the first change (:mod:`.replicas`). A record that a finished operation could not
+verify is kept, and each later ``up`` and operation warns until its workloads are ready or deleted.
 """
 
 import asyncio
@@ -9,6 +10,10 @@ import contextlib
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable
 from http import HTTPStatus
+from pathlib import Path
+from typing import Any
+
+import orjson
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -24,10 +29,12 @@ from minik8s.cluster.providers.interface import Components, Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase import wait
+from minik8s.componentbase.host import statefile
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
 _FACT = "workloads"
 _LIST_TIMEOUT = 15.0
+_RECHECK_TIMEOUT = 10.0
 _POLL_INTERVAL = 0.5
 _QUIET_SECONDS = 10.0
 _LISTED = 10
@@ -57,18 +64,63 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
         nonlocal restarts
         restarts = record(provider_of(journal.home), journal, _FACT, describe, progress)
 
-    def verify() -> None:
+    def recorded() -> Baseline | None:
         before: Baseline | None = journal.facts.get(_FACT)
-        if not before:
+        if before and not restarts_pods:  # the journals of 0.5.0 list them even so
+            return {**before, "containers": []}
+        return before
+
+    def verify() -> None:
+        if not (before := recorded()):
             return
-        if not restarts_pods:  # the journals of 0.5.0 list them even so
-            before = {**before, "containers": []}
         cluster = provider_of(journal.home)  # the operation may have changed its spec
-        if await_return(cluster, before, progress, restarts=restarts, nodes=cluster.spec.node_names):
+        have_returned = await_return(cluster, before, progress, restarts=restarts, nodes=cluster.spec.node_names)
+        if recheck(journal.home, progress) and have_returned:
             progress.done("the workloads that were ready are ready again")
 
+    def postpone() -> None:
+        keep(journal.home, recorded(), is_local=True)
+
     description = "wait until the workloads that are ready now are ready again"
-    return Phase("verify-workloads", description, verify, check=check, undo=Undo.NO_CHANGE)
+    return Phase("verify-workloads", description, verify, check=check, undo=Undo.NO_CHANGE, postpone=postpone)
+
+
+def keep(home: Home, before: Baseline | None, *, is_local: bool = False) -> None:
+    """Add a record to those that :func:`recheck` asks for. It ``is_local`` if it counts only this machine's pods."""
+    file = home.unverified_workloads
+    if before and before["ready"] and file.parent.is_dir():
+        earlier = _read(file)
+        marks = earlier or {"failed": True, "of_operation": True, "local": is_local}
+        statefile.write(file, orjson.dumps({**marks, **replicas.merged(earlier, before)}))
+
+
+def recheck(home: Home, progress: Progress, file: Path | None = None) -> bool:
+    """Wait briefly for a record whose verification has failed, if there is one. Return False if it has to stay.
+
+    Since the user may be unable to mend the workloads, this only warns.
+    """
+    file = file or home.unverified_workloads
+    before = _read(file)
+    if not before.get("failed"):
+        return True
+    cluster = provider_of(home)
+    nodes = cluster.spec.node_names if before.get("local") else None
+    of_operation = before.get("of_operation")
+    try:
+        are_checked = await_return(cluster, before, progress, nodes=nodes, timeout=_RECHECK_TIMEOUT)
+    except ClusterError as error:
+        progress.note(f"since {'an earlier operation' if of_operation else 'the restore'}, {error}")
+        return False
+    file.unlink()
+    if are_checked and of_operation:
+        progress.done("the workloads that an earlier operation left unverified are ready or deleted")
+    elif are_checked:
+        progress.done("the restored workloads are ready")
+    return True
+
+
+def _read(file: Path) -> Any:
+    return orjson.loads(file.read_bytes()) if file.exists() else {}
 
 
 def traffic(journal: Journal, progress: Progress) -> Phase:

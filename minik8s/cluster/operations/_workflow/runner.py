@@ -42,6 +42,7 @@ class Phase:
     - ``undo`` also runs if ``run`` failed halfway.
     - ``clean_up`` frees its scratch files or locks if this or a later phase fails, even if nothing can be undone.
     - ``recover`` gets the error in the same cases. It returns advice, or "".
+    - ``postpone`` keeps what it has yet to verify, if all changes are made and stay, but this phase does not succeed.
     """
 
     name: str
@@ -52,6 +53,7 @@ class Phase:
     undo: Step | Undo = Undo.IMPOSSIBLE
     clean_up: Step | None = None
     recover: Callable[[BaseException], str] | None = None
+    postpone: Step | None = None
 
     @property
     def changes_cluster(self) -> bool:
@@ -160,11 +162,24 @@ def _recover(
         journal.revert()
         is_all_kept = all(phase.undo is Undo.KEEP for phase in changes)
         return advice if is_all_kept else ["the changes were undone"]  # the advice was for the state before that
-    only_verification_failed = not any(phase.changes_cluster for phase in (begun[-1], *remaining))
-    if only_verification_failed and has_no_way_back:
+    left = [begun[-1], *remaining]
+    only_verification_failed = not any(phase.changes_cluster for phase in left)
+    if only_verification_failed and has_no_way_back and _postpone(left, journal.home, progress):
         journal.finish()
         return advice
     return [*advice, f"to finish, repeat the command: {journal.command}"]
+
+
+def _postpone(phases: Sequence[Phase], home: Home, progress: Progress) -> bool:
+    """Return whether the phases have kept their records, so that the journal can go."""
+    try:
+        with failure.explained(home):
+            for postpone in filter(None, (phase.postpone for phase in phases)):
+                postpone()
+    except ClusterError as error:
+        progress.note(f"cannot record what is left to verify: {error}")
+        return False
+    return True
 
 
 @contextlib.contextmanager

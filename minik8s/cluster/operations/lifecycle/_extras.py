@@ -95,7 +95,7 @@ def sharing(start: Start, journal: Journal) -> Extras:
 
 
 def after_restore(home: Home, progress: Progress) -> list[Phase]:
-    """Return what abandons an unfinished restore, or verifies a finished one, once the cluster has started.
+    """Return what abandons an unfinished restore, or checks unverified workloads, once the cluster has started.
 
     Run it outside the cluster's user namespace.
     """

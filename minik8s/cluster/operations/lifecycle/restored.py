@@ -24,7 +24,6 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import statefile
 
-_RECHECK_TIMEOUT = 10.0
 _CONTROLLERS = tuple(
     f"/registry/{name}/" for name in ("deployments", "replicasets", "statefulsets", "daemonsets", "controllers")
 )
@@ -48,16 +47,22 @@ def verify_now(
     ``keys`` are restored singly, with their saved status. Those that were ``deleted`` have lost their containers.
     """
 
-    def wait() -> None:
+    def expected() -> replicas.Baseline:
         pods = _pods(saved, spec, home)
         with_kubelet = (pod for pod in pods if _NODE_LEASES + pod["spec"]["nodeName"] in saved)
         stale = _pods({key: saved[key] for key in deleted}, spec, home)
         ready = list(filter(replicas.is_ready, with_kubelet))
         before = replicas.expected(ready, stale, _nodes_of(ready, saved, spec, home))
         before["ready"] |= _ready_replicas(saved, keys, spec, home)
-        verify.await_return(provider_of(home), before, progress)
+        return before
 
-    return Phase("verify-workloads", "wait for the workloads that were ready when saved", wait, undo=Undo.NO_CHANGE)
+    return Phase(
+        "verify-workloads",
+        "wait for the workloads that were ready when saved",
+        lambda: verify.await_return(provider_of(home), expected(), progress),
+        undo=Undo.NO_CHANGE,
+        postpone=lambda: verify.keep(home, expected()),
+    )
 
 
 def verify_later(write_record: Callable[[], None]) -> Phase:
@@ -107,40 +112,43 @@ def verify_pending(home: Home, progress: Progress) -> Phase:
         with tempfile.TemporaryDirectory() as scratch:
             file = Path(scratch, "record")
             if provider_of(home).take_file(home.unverified_restore, file):
-                verify_recorded(home, progress, file)
+                try:
+                    verify_recorded(home, progress, file)
+                finally:
+                    if file.exists():
+                        verify.keep(home, orjson.loads(file.read_bytes()))
 
-    return Phase("verify-restore", "wait for the workloads of a preceding restore", run, undo=Undo.NO_CHANGE)
+    description = "wait for the workloads that a restore or another operation has left unverified"
+    return Phase("verify-restore", description, run, undo=Undo.NO_CHANGE)
 
 
 def verify_recorded(home: Home, progress: Progress, file: Path | None = None) -> None:
     """Verify a :func:`record` in the started cluster. It stays until its workloads are ready or deleted.
 
-    The first failure raises ClusterError, and stops nothing. Since the user may be unable to mend it, later calls wait
-    briefly, and only warn. A record that was guessed gets one warning, and no error.
+    The first failure raises ClusterError, and stops nothing. Later calls only :func:`verify.recheck`. A record that was
+    guessed gets one warning, and no error.
     """
     file = file or home.unverified_restore
     before = orjson.loads(file.read_bytes())
-    has_failed = before.get("failed", False)
+    if before.get("failed"):
+        if verify.recheck(home, progress, file) and not before.get("of_operation"):
+            try:
+                verify.probe_nodes(home, progress)
+            except ClusterError as error:
+                progress.note(f"since the restore, {error}")
+        return
     are_ready = False
     try:
         if before["ready"]:
-            if has_failed:
-                verify.await_return(provider_of(home), before, progress, timeout=_RECHECK_TIMEOUT)
-            else:
-                verify.await_return(provider_of(home), before, progress, restarts=Restarts())
+            verify.await_return(provider_of(home), before, progress, restarts=Restarts())
             are_ready = True
             progress.done("the restored workloads are ready")
             verify.probe_nodes(home, progress)
     except ClusterError as error:
-        if before.get("guessed") and not are_ready:
-            progress.note(f"the backup does not record which workloads were ready; it seems that {error}")
-        elif not has_failed:
+        if are_ready or not before.get("guessed"):
             statefile.write(file, orjson.dumps(before | {"failed": True}))
             raise
-        else:
-            progress.note(f"since the restore, {error}")
-            if not are_ready:
-                return
+        progress.note(f"the backup does not record which workloads were ready; it seems that {error}")
     file.unlink()
 
 

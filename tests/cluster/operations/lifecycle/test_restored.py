@@ -8,8 +8,9 @@ import pytest
 
 from minik8s.cluster import ClusterError, deadline
 from minik8s.cluster.operations._phases import kubeletswitch, verify
-from minik8s.cluster.operations._workflow.journal import journal_of_up
-from minik8s.cluster.operations.lifecycle import restored
+from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow.journal import Journal, journal_of_up, unfinished
+from minik8s.cluster.operations.lifecycle import _extras, restored
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -151,7 +152,7 @@ def test_a_missing_workload_outlasts_ctrl_c_fails_once_and_is_named_until_it_is_
     with pytest.raises(ClusterError):
         restored.verify_recorded(home, QUIET)
 
-    monkeypatch.setattr(restored, "_RECHECK_TIMEOUT", -1)
+    monkeypatch.setattr(verify, "_RECHECK_TIMEOUT", -1)
     progress = MagicMock()
     restored.verify_recorded(home, progress)
     assert "mk8s why replicaset/web" in progress.note.call_args.args[0]
@@ -159,6 +160,62 @@ def test_a_missing_workload_outlasts_ctrl_c_fails_once_and_is_named_until_it_is_
     items.clear()
     restored.verify_recorded(home, QUIET)
     assert not home.unverified_restore.exists()
+
+
+def operate(home, *phases):
+    """Run an irreversible operation that ends with the verification, and return what it says."""
+    progress = MagicMock()
+    journal = Journal(home, "test", "mk8s again")
+    runner.run([*phases, verify.workloads(journal, progress, restarts_pods=False)], journal, progress)
+    return str(progress.mock_calls)
+
+
+def said_by_up(home):
+    progress = MagicMock()
+    runner.run(_extras.after_restore(home, progress), journal_of_up(home), progress)
+    return str(progress.mock_calls)
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+@pytest.mark.parametrize("end", [{"pods": [pod("new")]}, {"replicasets": []}, {"replicasets": [controller(0)]}])
+def test_a_workload_that_an_operation_lost_is_named_until_it_is_ready_or_unwanted(
+    home, items, monkeypatch, is_interrupted, end
+):
+    monkeypatch.setattr(verify, "_RECHECK_TIMEOUT", -1)
+    items.update(pods=[pod()], replicasets=[controller(1)])
+    phases = [runner.Phase("lose", "", lambda: items.update(pods=[]))]
+    if is_interrupted:
+        phases.append(runner.Phase("look", "", MagicMock(side_effect=KeyboardInterrupt), undo=runner.Undo.NO_CHANGE))
+    with pytest.raises(KeyboardInterrupt if is_interrupted else ClusterError) as raised:
+        operate(home, *phases)
+    assert "mk8s again" not in str(raised.value)
+    assert not unfinished(home)
+
+    for said in (operate(home), said_by_up(home), operate(home)):
+        assert "mk8s why replicaset/web -n shop" in said
+        assert "ready again" not in said
+
+    items.update(end)
+    assert "are ready or deleted" in said_by_up(home)
+    assert not home.unverified_workloads.exists()
+
+
+def test_the_journal_stays_if_its_record_cannot_be_kept(home, items, monkeypatch):
+    monkeypatch.setattr(verify, "keep", MagicMock(side_effect=ClusterError("the disk is full")))
+    items.update(pods=[pod()], replicasets=[controller(1)])
+    with pytest.raises(ClusterError, match="repeat the command: mk8s again"):
+        operate(home, runner.Phase("lose", "", lambda: items.update(pods=[])))
+    assert unfinished(home)
+
+
+def test_a_restore_into_a_running_cluster_keeps_what_did_not_return(home, items, monkeypatch):
+    monkeypatch.setattr(verify, "_RECHECK_TIMEOUT", -1)
+    items["replicasets"] = [controller(1)]
+    saved = {POD: json.dumps(pod()).encode(), "/registry/leases/kube-node-lease/node-1": b"{}"}
+    verification = restored.verify_now(saved, Spec("demo"), home, QUIET, keys=[], deleted=[])
+    with pytest.raises(ClusterError):
+        runner.run([runner.Phase("write", "", lambda: None), verification], Journal(home, "test", ""), QUIET)
+    assert "mk8s why replicaset/web -n shop" in said_by_up(home)
 
 
 def test_a_deployment_that_is_restored_alone_must_get_its_pods(home, items):
