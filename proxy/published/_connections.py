@@ -11,10 +11,15 @@ import select
 import socket
 import struct
 import time
+from typing import TYPE_CHECKING
 
 from minik8s.proxy.published import _keepalive
 from minik8s.proxy.published._handover import Handover
 from minik8s.proxy.published._poller import Poller
+
+if TYPE_CHECKING:
+    from minik8s.componentbase.linux.conntrack import Conntrack
+    from minik8s.proxy.published._timeouts import Timeouts
 
 #: A read of this size starts splicing. Less is faster to copy.
 _BULK_BYTES = 1 << 14
@@ -26,6 +31,8 @@ _LAST_WORDS_SECONDS = 1.0
 _POLL_SECONDS = 0.005
 #: The ioctl that counts the bytes which a socket has yet to send.
 _SIOCOUTQNSD = 0x894B
+#: How a connection times out. The kernel reports the last ICMP error, if there was one.
+_TIMEOUT_ERRORS = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH)
 
 _LINGER_RESET = struct.pack("ii", 1, 0)
 _LINGER_DEFAULT = struct.pack("ii", 0, 0)
@@ -176,6 +183,9 @@ class _Connection:
         self._reset_at = self._reset_at or time.monotonic() + _LAST_WORDS_SECONDS
         is_sent = broken.has_ended and not any(fcntl.ioctl(other.sock, _SIOCOUTQNSD, bytes(4)))
         if is_sent or other.error or time.monotonic() >= self._reset_at:
+            client, server = self.ends
+            if server.error in _TIMEOUT_ERRORS and not client.error and self._table.conntrack:
+                self._table.timeouts.expire(client.sock)
             self.close(resets=True)
             return
         if self._timer:
@@ -201,9 +211,20 @@ class Connections:
         self.handover = handover or Handover()
         self.poller = Poller()
         self.open: set[_Connection] = set()
+        #: That of the cluster's network, if outbound connections are relayed.
+        self.conntrack: Conntrack | None = None
+        self._timeouts: Timeouts | None = None
         self._timer: asyncio.TimerHandle | None = None
         for sockets, states in self.handover.take(_HANDOVER_NAME):
             self._add(*(_restore(sock, **state) for sock, state in zip(sockets, states, strict=True)))
+
+    @property
+    def timeouts(self) -> "Timeouts":
+        from minik8s.proxy.published._timeouts import Timeouts
+
+        assert self.conntrack
+        self._timeouts = self._timeouts or Timeouts(self.conntrack)
+        return self._timeouts
 
     def join(self, client: socket.socket, server: socket.socket, server_error: int = 0) -> None:
         """Relay between two prepared sockets, and close them in the end. ``server_error`` was read from the second."""
@@ -214,6 +235,8 @@ class Connections:
         """Hand the connections over. Those that no successor takes are reset."""
         if self._timer:
             self._timer.cancel()
+        if self._timeouts:
+            self._timeouts.close()
         for connection in list(self.open):
             states = [_save(end) for end in connection.ends]
             self.handover.leave(_HANDOVER_NAME, [end.sock for end in connection.ends], states)
@@ -236,10 +259,20 @@ class Connections:
         for connection in self.open:
             one, other = connection.ends
             if not one.error and not other.error:
+                was_stalled = other.peer.is_stalled
                 one.peer.check(other.peer, elapsed)
                 other.peer.check(one.peer, elapsed)
                 one.peer.probe_if_due(other.peer, has_ended=one.has_ended)
                 other.peer.probe_if_due(one.peer, has_ended=other.has_ended)
+                if other.peer.is_stalled != was_stalled and self.conntrack:
+                    self._follow_stall(one, other)
+
+    def _follow_stall(self, client: _End, server: _End) -> None:
+        """Lend the server's socket the client's timeout during a stall. Afterwards it would cut our probes short."""
+        if server.peer.is_stalled:
+            self.timeouts.copy(client.sock, server.sock, server.peer)
+        else:
+            server.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 0)
 
 
 def _save(end: _End) -> dict[str, object]:
@@ -253,6 +286,7 @@ def _save(end: _End) -> dict[str, object]:
 
 def _restore(sock: socket.socket, *, unsent: str, error: int, is_probed: bool, is_muted: bool, **_: object) -> _End:
     """Undo :func:`_save`, which may be a later release's. The socket itself tells again whether it has ended."""
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 0)  # the next check finds a stall anew
     end = _End(sock, error)
     end.unsent = memoryview(base64.b64decode(unsent))
     end.peer.is_probed = is_probed

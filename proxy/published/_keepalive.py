@@ -45,7 +45,16 @@ class _Info(NamedTuple):
 class Peer:
     """What is known about the program at the far end of one socket."""
 
-    __slots__ = ("_segments_received", "_socket", "_was_muted", "has_probed", "is_long_idle", "is_muted", "is_probed")
+    __slots__ = (
+        "_segments_received",
+        "_socket",
+        "_was_muted",
+        "has_probed",
+        "is_long_idle",
+        "is_muted",
+        "is_probed",
+        "is_stalled",
+    )
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
@@ -55,6 +64,8 @@ class Peer:
         self.has_probed = False
         self.is_long_idle = False
         self.is_probed = False
+        #: Whether data for it got no answer at the last check.
+        self.is_stalled = False
         #: Whether its packets are ignored.
         self.is_muted = False
 
@@ -65,6 +76,9 @@ class Peer:
         self.has_probed = is_idle and info.segments_received != self._segments_received
         self.is_long_idle = info.silence >= _HALF_CLOSED_MILLISECONDS
         self._segments_received = info.segments_received
+        # For data that has no route, the kernel counts probes instead of retransmissions.
+        is_data_awaited = bool(info.retransmits or (info.unanswered_probes and not self.is_probed))
+        self.is_stalled = is_data_awaited and not self.is_muted and not self._was_muted
         is_awaited = bool(info.unanswered_probes or info.retransmits)
         # A muted peer's answers are dropped, so its silence means nothing.
         is_silent = is_idle and is_awaited and not self.is_muted

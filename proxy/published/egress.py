@@ -34,6 +34,7 @@ async def start_egress(network: Network, port: int, connections: Connections | N
         take = connections.handover.take_socket
         icmp = stack.enter_context(contextlib.closing(await network.call(IcmpSender)))
         conntrack = stack.enter_context(await network.call(Conntrack))
+        connections.conntrack = conntrack
         raw = await network.call(lambda: _tcp.raw_socket(port))
         tcp = take(_tcp.HANDOVER_NAME) or await network.listen(socket.SOCK_STREAM, "0.0.0.0", port)
         stack.callback(_tcp.TcpEgress(tcp, raw, icmp, conntrack, connections).close)

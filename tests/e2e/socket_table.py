@@ -11,6 +11,7 @@ import os
 import select
 import socket
 import struct
+import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -37,9 +38,13 @@ SLOW = {}
 
 
 class Way:
-    """Leads from the network namespace ``clients`` to ``servers``, which answers at ``host`` and ``ports``."""
+    """Leads from the network namespace ``clients`` to ``servers``, which answers at ``host`` and ``ports``.
 
-    def __init__(self, clients, servers, host, ports=None):
+    ``pod`` is a process of the clients' pod, if the relay is to find their sockets there.
+    """
+
+    def __init__(self, clients, servers, host, ports=None, pod=None):
+        self._pod = pod
         self._namespaces = {"client": clients, "server": servers}
         self.host = host
         self.is_published = host == "127.0.0.1"
@@ -74,6 +79,12 @@ class Way:
         sock.bind(("", port))
         return sock
 
+    def give_to_pod(self, sock):
+        """Let a process in the pod hold a client's socket too, as the program that had opened it would."""
+        if self._pod:
+            command = ["nsenter", f"--target={self._pod}", "--user", "--preserve-credentials", "--pid", "--net"]
+            self._stack.enter_context(held_by(command, sock))
+
     def address(self, name):
         return self.host, self.ports[name]
 
@@ -85,6 +96,15 @@ class Way:
             server = self._stack.enter_context(self.listeners["open"].accept()[0])
         server.settimeout(DEADLINE)
         return client, server
+
+
+@contextlib.contextmanager
+def held_by(command, sock):
+    """Keep a socket open in a process that ``command`` runs."""
+    command = [*command, "sh", "-c", "echo; read _"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, pass_fds=[sock.fileno()]) as holder:
+        assert holder.stdout.readline()
+        yield
 
 
 def observe(rows, ways):
@@ -404,6 +424,7 @@ def client_keeps_writing_to_a_dead_peer(way):
 @_row(SLOW, "ETIMEDOUT")
 def client_writes_once_to_a_dead_peer(way):
     client = _client_of_dead_peer(way)
+    way.give_to_pod(client)
     client.sendall(b"?")
     client.settimeout(SILENCE)
     return read(client)

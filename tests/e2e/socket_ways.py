@@ -37,7 +37,7 @@ _PUBLISHED = {
     "very_late_answer": "connects, then works",
     "udp_closed_port": "silence",
 }
-#: The relay has acknowledged the data, so the client has nothing to time out.
+#: The relay has acknowledged the data, and cannot take the socket of a client outside the cluster.
 _RELAYED = {"client_writes_once_to_a_dead_peer": "hangs"}
 #: Docker's proxy turns each failure into a close, answers keepalive probes, and sends its own.
 _DOCKER_PROXY = {
@@ -53,7 +53,6 @@ _DOCKER_PROXY = {
 
 #: Deployment and way -> row -> its result, where that is not the machine's. docs/reference/host.md has them all.
 DIFFERENCES = {
-    ("rootless", "out"): _RELAYED,
     ("rootless", "in"): _RELAYED | _PUBLISHED,
     ("compose", "in"): _RELAYED | _PUBLISHED | _DOCKER_PROXY,
 }
@@ -75,7 +74,8 @@ class Site:
         return Way(self._machine, self._neighbours[0], _LINKS[0][1])
 
     def outwards(self):
-        return Way(self._pod, self._neighbours[1], _LINKS[1][1])
+        process = Path(self._pod).parents[1].name if self.deployment == "rootless" else None
+        return Way(self._pod, self._neighbours[1], _LINKS[1][1], pod=process)
 
     @contextlib.contextmanager
     def inwards(self):

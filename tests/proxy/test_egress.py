@@ -11,6 +11,7 @@ import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 
 import pytest
 import uvloop
@@ -19,14 +20,15 @@ from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
-from minik8s.proxy.published import _filters, _keepalive, _udp, egress
+from minik8s.kubelet.network import nftables
+from minik8s.proxy.published import _filters, _keepalive, _timeouts, _udp, egress
 from minik8s.proxy.published.network import Network
-from tests.e2e.socket_table import outcome, read
+from tests.e2e.socket_table import converse, held_by, outcome, read
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore")]
 
-MACHINE, HOST, NODE = (f"egress{os.getpid()}-{name}" for name in ("machine", "host", "node"))
+MACHINE, HOST, NODE, POD = (f"egress{os.getpid()}-{name}" for name in ("machine", "host", "node", "pod"))
 FIRST, SECOND, UNROUTED = "192.0.2.1", "192.0.2.2", "198.51.100.1"
 MAX_MAPPINGS = 8
 
@@ -63,6 +65,7 @@ def relaying():
 def bind(request, monkeypatch):
     """Start the relay, and yield a function that binds a socket in a namespace."""
     monkeypatch.setattr(_udp, "_MAX_MAPPINGS", MAX_MAPPINGS)
+    monkeypatch.setattr(_timeouts, "_NODE_NETWORKS", NODE)
     monkeypatch.setattr(rootless, "HOST_PATH", str(path(HOST)))
     monkeypatch.setattr(network, "has_iptables", lambda: request.param == "iptables")
     with contextlib.ExitStack() as stack:
@@ -159,6 +162,58 @@ def test_a_server_that_returns_learns_that_its_client_has_timed_out(tcp, monkeyp
         _filters.unmute(server)
         server.settimeout(60)
         assert read(server).endswith("ECONNRESET")
+
+
+@pytest.fixture
+def pod(tcp, monkeypatch):
+    """Yield a function that connects a pod, whose node masquerades it. It returns the client and the server."""
+    monkeypatch.setattr(_keepalive, "CHECK_SECONDS", 0.1)
+    with contextlib.ExitStack() as stack:
+        netns.create(path(POD))
+        stack.callback(netns.delete, path(POD))
+        ip(NODE, f"link add p1 type veth peer name eth0 netns {POD}", "addr add 10.65.0.1/24 dev p1", "link set p1 up")
+        ip(POD, "addr add 10.65.0.2/24 dev eth0", "link set eth0 up", "route add default via 10.65.0.1")
+        with netns.entered(str(path(NODE))):
+            Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+            nftables.masquerade("10.65.0.0/24", [])
+
+        def dial(milliseconds, *, is_in_container=True):
+            client = tcp(POD)
+            server = stack.enter_context(connect(client, tcp(MACHINE, FIRST)))
+            server.settimeout(60)
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, milliseconds)
+            if is_in_container:
+                stack.enter_context(held_by(["nsenter", f"--net={path(POD)}", "unshare", "--pid", "--fork"], client))
+            return client, server
+
+        yield dial
+
+
+@pytest.mark.binary("nsenter", "unshare")
+def test_one_write_to_a_dead_peer_times_out_after_the_pods_own_timeout(pod):
+    hasty, patient, default = connections = [pod(milliseconds) for milliseconds in (1000, 600_000, 0)]
+    for client, server in reversed(connections):
+        _filters.mute(server)
+        client.sendall(b"!")
+
+    assert read(hasty[0]) == "ETIMEDOUT"
+
+    for client, server in (patient, default):
+        _filters.unmute(server)
+        assert server.recv(1) == b"!"
+        assert converse(client, server) == "works"
+        assert not client.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+
+
+@pytest.mark.binary("nsenter", "unshare")
+def test_when_the_machine_gives_up_a_pod_times_out_and_another_client_is_reset(pod):
+    with netns.entered(str(path(MACHINE))):
+        Path("/proc/sys/net/ipv4/tcp_retries2").write_text("1")
+    connections = [pod(0), pod(0, is_in_container=False)]
+    for client, server in connections:
+        _filters.mute(server)
+        client.sendall(b"!")
+    assert [read(client) for client, _ in connections] == ["ETIMEDOUT", "ECONNRESET"]
 
 
 def exchange(client, server, data=b"request", destination=None):

@@ -24,3 +24,11 @@ def endpoints(table: str, state: str) -> Iterator[tuple[str, int]]:
         _, local, remote, socket_state, *_ = line.split()
         if socket_state == state:
             yield _endpoint(remote if state == SYN_SENT else local)
+
+
+def connections(table: str) -> Iterator[tuple[tuple[tuple[str, int], tuple[str, int]], int]]:
+    """Yield the local and the remote end of a TCP table's connected sockets, and each one's inode."""
+    for line in table.splitlines()[1:]:
+        _, local, remote, state, _, _, _, _, _, inode, *_ = line.split()
+        if state not in (SYN_SENT, LISTEN):
+            yield (_endpoint(local), _endpoint(remote)), int(inode)
