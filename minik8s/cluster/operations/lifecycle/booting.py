@@ -24,7 +24,9 @@ from minik8s.componentbase import wait
 _POLL_SECONDS = 1.0
 
 
-def prepare(home: Home, progress: Progress, timeout: float | None, *, is_unchanged: bool, dry_run: bool = False) -> None:
+def prepare(
+    home: Home, progress: Progress, timeout: float | None, *, is_unchanged: bool, dry_run: bool = False
+) -> None:
     """Wait for a plausible clock and, if ``up`` leaves the cluster unchanged, for the machines that this one needs.
 
     Before that, have the boot unit of an earlier release retry. A ``dry_run`` lists that, and waits for nothing.
