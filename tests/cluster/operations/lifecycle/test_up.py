@@ -106,14 +106,14 @@ def test_flags_override_the_configuration_also_when_zero(flags, expected, tmp_pa
     assert capsys.readouterr().err.startswith(f"error: {expected}")
 
 
-def test_the_dry_run_of_a_new_cluster_creates_nothing(tmp_path, monkeypatch, capsys) -> None:
+def test_the_dry_run_of_a_new_cluster_creates_nothing(tmp_path, monkeypatch, capfd) -> None:
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
     assert lifecycle.up(["--dry-run", "--nodes=0"]) == 0
-    phases = " ".join(re.findall(r"(\S+): would ", capsys.readouterr().out))
+    phases = " ".join(re.findall(r"(\S+): would ", capfd.readouterr().out))
     assert phases.endswith("directory supervisor addresses network certificates nodes processes wait")
     assert lifecycle.up(["--dry-run", "--nodes=0", "--api-port=70000"]) == 1
-    assert "use 1 to 65535" in capsys.readouterr().err
+    assert "use 1 to 65535" in capfd.readouterr().err
     assert not list(tmp_path.iterdir())
 
 
