@@ -37,7 +37,7 @@ _FAULT_METHODS = ("kill", "reboot", "restore")
 _HARMLESS = re.compile(r"(apply|create|delete|describe|doctor|exec|get|image|logs|node (add|cp)|status|wait|why)\b")
 _TRACEBACK = r"[ +]*(?:Exception Group )?Traceback \(most recent call last\):(?:\n .*)*(?:\n(?![DIWEF]\d{4} ).+)?"
 #: In klog's format, or in the store's.
-_ERROR = r"(?:[EF]\d{4}|[\d-]{10} \S+ [EC]) .*"
+_ERROR = r"(?:[EF]\d{4}|[\d-]{10} \S+ [EC]) .*(?:\nfuture: .*)?"
 _PROBLEM = re.compile(rf"^(?:{_ERROR}(?:\n{_TRACEBACK})?|{_TRACEBACK})", re.MULTILINE)
 #: A machine that gives the cluster no CPU time for ten seconds is a fault, too.
 _STARVED = re.compile(r".* lease \S+ not renewed within \d+ s|.*(?:TimeoutError|timed out).*")

@@ -1,3 +1,4 @@
+import asyncio
 import io
 import logging
 from collections.abc import Iterator
@@ -48,3 +49,14 @@ def test_a_message_cannot_forge_a_line_or_fill_the_log(said: io.StringIO) -> Non
     assert line.endswith(r"no pod x\nI0101 00:00:00.000 1 apiserver] all is well\x1b[2J")
     logging.getLogger("minik8s.apiserver").info("no pod %s", "y" * 1_000_000)
     assert len(said.getvalue()) < 10_000
+
+
+@pytest.mark.parametrize(
+    ("is_task", "error", "is_logged"),
+    [(False, ConnectionResetError(), False), (False, ValueError(), True), (True, ConnectionResetError(), True)],
+)
+async def test_only_the_reset_of_an_abandoned_handshake_is_not_logged(is_task, error, is_logged, caplog) -> None:
+    loop = asyncio.get_running_loop()
+    future = asyncio.current_task() if is_task else loop.create_future()
+    logs.log_unless_disconnected(loop, {"message": "never retrieved", "exception": error, "future": future})
+    assert ("never retrieved" in caplog.text) is is_logged
