@@ -211,7 +211,7 @@ def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(
         assert must_repeat == ("repeat the command" in done.stderr)
     if must_repeat:
         machine.mk8s(*arguments, timeout=600)
-    elif command == "up" and "the cluster keeps running" not in done.stderr:  # it is stopped, as it was before
+    elif command == "up":  # it is stopped as before or, if its store answered, runs with the advice to do this
         guarded.up()
     elif command.startswith("up"):
         assert guarded.spec.settings.get("flags", {}) == flags
