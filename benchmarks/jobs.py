@@ -31,7 +31,12 @@ from tests.ports import free_port
 
 _PROGRAMS = {"apiserver": "kube-apiserver", "controllers": "kube-controller-manager", "scheduler": "kube-scheduler"}
 _UNTHROTTLED = ["--kube-api-qps=10000", "--kube-api-burst=10000"]
-_SIDES = ("ours", "upstream", "unthrottled")
+#: Upstream's two sides, and their components' flags. ``mk8s up`` raises the controllers' limit unless it is given one.
+RATE_LIMITS = {
+    "upstream": {"controllers": ["--kube-api-qps=20", "--kube-api-burst=30"]},
+    "unthrottled": dict.fromkeys(("controllers", "scheduler", "kubelet"), _UNTHROTTLED),
+}
+_SIDES = ("ours", *RATE_LIMITS)
 _NODES = 3
 _APPLICATIONS = 10
 _REPLICAS = 100
@@ -122,12 +127,8 @@ def running(side: str, real: Path) -> Iterator[Cluster]:
             yield stack.enter_context(Cluster(nodes=0, hollow_nodes=_NODES))
             return
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="jobs-etcd-")))
-        limits = _UNTHROTTLED if side == "unthrottled" else []
-        flags = {
-            "apiserver": ["--storage-media-type=application/vnd.kubernetes.protobuf"],  # upstream's default
-            "controllers": limits,
-            "scheduler": limits,
-        }
+        flags = {component: own for component, own in RATE_LIMITS[side].items() if component in _PROGRAMS}
+        flags["apiserver"] = ["--storage-media-type=application/vnd.kubernetes.protobuf"]  # upstream's default
         settings = {"flags": flags, "store-elsewhere": {"etcd_servers": start_etcd(stack, real / "etcd", folder)}}
         programs = {component: str(real / program) for component, program in _PROGRAMS.items()}
         yield stack.enter_context(Cluster(nodes=0, hollow_nodes=_NODES, etcd=0, upstream=programs, settings=settings))

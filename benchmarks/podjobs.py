@@ -1,0 +1,148 @@
+"""What a user waits for on a node. :mod:`benchmarks.pods` runs these jobs through kubectl, on each kind of cluster."""
+
+import contextlib
+import json
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from benchmarks.startup_pairs import busy_seconds
+from minik8s.apimachinery.meta import Object
+from minik8s.cluster.processes.health import memory
+from minik8s.componentbase import wait
+
+IMAGE = "box:1"
+_SERVE = "echo ok >/index.html; exec httpd -f -p 80 -h /"
+_FORWARDED = "127.0.0.1:18080"
+_TIMEOUT = "--timeout=600s"
+_SETTLE_SECONDS = 3
+_REST_SECONDS = 10
+
+
+def shell(command: str, stdin: str = "") -> str:
+    """Return a pipeline's output. Exit if it fails: a failed job has no time."""
+    done = subprocess.run(
+        ["bash", "-o", "pipefail", "-c", command], input=stdin, capture_output=True, text=True, check=False
+    )
+    if done.returncode:
+        raise SystemExit(f"{command} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+    return done.stdout.strip()
+
+
+def _mebibytes() -> float:
+    """Return the PSS of all other processes of this PID namespace."""
+    pids = [int(folder.name) for folder in Path("/proc").glob("[0-9]*")]
+    return (sum(map(memory, pids)) - memory(int(Path("/proc/self").readlink().name))) / 2**20
+
+
+def _pod_spec(script: str, **container: object) -> Object:
+    """The shell is the container's pid 1, and ignores SIGTERM. So a deleted pod is killed after its grace period."""
+    containers = [{"name": "main", "image": IMAGE, "command": ["sh", "-c", script], **container}]
+    return {"terminationGracePeriodSeconds": 1, "containers": containers}
+
+
+def _create(api_version: str, kind: str, name: str, spec: Object) -> None:
+    manifest = {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+    shell("kubectl create -f -", json.dumps(manifest))
+
+
+def _run_pod(name: str, script: str, until: str = "jsonpath={.status.phase}=Succeeded", **container: object) -> None:
+    _create("v1", "Pod", name, _pod_spec(script, **container) | {"restartPolicy": "Never"})
+    shell(f"kubectl wait pod/{name} --for={until} {_TIMEOUT}")
+
+
+def _run_job(pods: int) -> None:
+    template = {"spec": _pod_spec("true") | {"restartPolicy": "Never"}}
+    _create("batch/v1", "Job", "many", {"completions": pods, "parallelism": 10, "template": template})
+    shell(f"kubectl wait job/many --for=condition=Complete {_TIMEOUT}")
+
+
+def _deploy(replicas: int) -> None:
+    labels = {"app": "many"}
+    spec = _pod_spec(_SERVE, readinessProbe={"httpGet": {"port": 80}, "periodSeconds": 5})
+    template = {"metadata": {"labels": labels}, "spec": spec}
+    selector = {"matchLabels": labels}
+    _create("apps/v1", "Deployment", "many", {"replicas": replicas, "selector": selector, "template": template})
+    shell(f"kubectl rollout status deployment/many {_TIMEOUT}")
+
+
+@contextlib.contextmanager
+def _forwarding(pod: str) -> Iterator[None]:
+    command = ["kubectl", "port-forward", pod, f"{_FORWARDED.partition(':')[2]}:80"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as forwarder:
+        try:
+            if not wait.until(lambda: shell(f"curl -s {_FORWARDED} || true") == "ok", 60):
+                raise SystemExit("kubectl port-forward does not answer")
+            yield
+        finally:
+            forwarder.terminate()
+
+
+class Jobs:
+    """``figures`` has each row's result; less is better. ``scale`` shrinks the jobs, for a trial."""
+
+    def __init__(self, scale: float) -> None:
+        self.figures: dict[str, float] = {}
+        self._scale = scale
+
+    def _scaled(self, number: int) -> int:
+        return max(1, round(number * self._scale))
+
+    def _record(self, row: str, figure: float) -> None:
+        self.figures[row] = figure
+        print(f"  {row}: {figure:.2f}", file=sys.stderr, flush=True)
+
+    def _time(self, row: str, job: Callable[[int], object], repeats: int = 1) -> None:
+        seconds = []
+        for number in range(repeats):
+            began = time.monotonic()
+            job(number)
+            seconds.append(time.monotonic() - began)
+        self._record(f"{row}, s", statistics.median(seconds))
+
+    def _time_output(self, row: str, command: str, expected: int) -> None:
+        def job(_number: int) -> None:
+            if (output := shell(command)) != str(expected):
+                raise SystemExit(f"{command} printed {output}, not {expected}")
+
+        self._time(row, job, repeats=3)
+
+    def rest(self) -> None:
+        time.sleep(_SETTLE_SECONDS)
+        self._record("memory at rest, MiB", _mebibytes())
+
+    def batch(self) -> None:
+        pods = self._scaled(50)
+        self._time("one pod has succeeded", lambda number: _run_pod(f"one-{number}", "true"), repeats=3)
+        self._time(f"a Job of {pods} pods, ten at a time", lambda _: _run_job(pods))
+        shell("kubectl delete jobs,pods --all")
+
+    def crowd(self) -> None:
+        pods = self._scaled(100)
+        before = _mebibytes()
+        self._time(f"{pods} pods are ready", lambda _: _deploy(pods))
+        time.sleep(_SETTLE_SECONDS)
+        busy = busy_seconds()
+        time.sleep(_REST_SECONDS)
+        self._record(f"they rest for {_REST_SECONDS} s with HTTP probes, CPU s", busy_seconds() - busy)
+        self._record("memory for each, MiB", (_mebibytes() - before) / pods)
+        self._time("they are deleted", lambda _: shell("kubectl delete deployment/many --cascade=foreground"))
+
+    def streams(self) -> None:
+        megabytes = self._scaled(100)
+        size = megabytes * 10**6
+        connections = self._scaled(200)
+        probe = {"httpGet": {"port": 80}, "periodSeconds": 1}
+        _run_pod("server", f"head -c {size} /dev/urandom >/big; {_SERVE}", "condition=Ready", readinessProbe=probe)
+        self._time("`exec true`", lambda _: shell("kubectl exec server -- true"), repeats=7)
+        self._time_output(f"{megabytes} MB out of `exec`", "kubectl exec server -- cat /big | wc -c", size)
+        upload = f"head -c {size} /dev/zero | kubectl exec -i server -- wc -c"
+        self._time_output(f"{megabytes} MB into `exec`", upload, size)
+        with _forwarding("server"):
+            self._time_output(f"{megabytes} MB through `port-forward`", f"curl -s {_FORWARDED}/big | wc -c", size)
+            requests = f"curl -s '{_FORWARDED}/?[1-{connections}]' | wc -l"
+            self._time_output(f"{connections} connections through `port-forward`", requests, connections)
+        shell("kubectl delete pod server")
