@@ -17,14 +17,13 @@ import json
 import os
 import shutil
 import signal
-import statistics
 import subprocess
 import sys
 import tempfile
-from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
+from benchmarks import tables
 from benchmarks.jobs import RATE_LIMITS, start_etcd
 from benchmarks.podjobs import IMAGE, Jobs, shell
 from benchmarks.startup import ROOT
@@ -133,21 +132,6 @@ def _measure(side: str, options: argparse.Namespace) -> dict[str, float]:
         return dict(json.load(figures))
 
 
-def table(figures: dict[str, dict[str, list[float]]]) -> str:
-    """Return each row's medians. A side of upstream's also has its ratio to the first side, if that is ours."""
-    sides = list(next(iter(figures.values())))
-    lines = [["", *sides], ["---"] * (len(sides) + 1)]
-    for row, runs in figures.items():
-        medians = {side: statistics.median(runs[side]) for side in sides}
-        cells = {side: f"{median:.0f}" if median >= 10 else f"{median:.2f}" for side, median in medians.items()}
-        if sides[0] in _OURS:
-            cells |= {
-                side: f"{cells[side]} ({medians[side] / medians[sides[0]]:.1f}×)" for side in cells - _OURS.keys()
-            }
-        lines.append([row, *cells.values()])
-    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
-
-
 def _parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("sides", nargs="*", default=_SIDES, help=", ".join(_SIDES))
@@ -155,6 +139,7 @@ def _parse_options() -> argparse.Namespace:
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--jobs", nargs="+", choices=_JOBS, default=_JOBS)
     parser.add_argument("--scale", type=float, default=1, help="a share of the pods and bytes, for a quick trial")
+    tables.add_samples_option(parser)
     parser.add_argument("--figures", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     options.real = options.real.resolve()
@@ -177,13 +162,14 @@ def main() -> None:
     engines = _pinned.docker_path(_pinned.docker_suite())
     os.environ["PATH"] = os.pathsep.join([str(options.real), engines, os.environ["PATH"]])
     signal.signal(signal.SIGINT, lambda *_: None)  # the process inside gets Ctrl-C too, and removes its cluster
-    figures: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+    figures = tables.new_samples()
     for run in range(options.runs):
         for side in options.sides:
             print(f"run {run + 1}, {side}", file=sys.stderr, flush=True)
             for row, figure in _measure(side, options).items():
                 figures[row][side].append(figure)
-    print(table(figures))
+    print(tables.table(figures, peers=RATE_LIMITS))
+    tables.save(figures, options.samples)
 
 
 if __name__ == "__main__":
