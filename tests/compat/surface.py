@@ -2,7 +2,7 @@
 
     cd RELEASE_CHECKOUT && python PATH/TO/surface.py > tests/compat/releases/VERSION.txt
 
-A later release's file may leave out the lines that an earlier file has. A line is one of::
+It leaves out the lines that the other files there have. A line is one of::
 
     [cluster.up]                  a module, to which the next lines belong
     up(wish, progress)            a function or class with its parameters; ``=`` marks an optional one
@@ -96,8 +96,18 @@ def describe(module):
     yield from (f"flag {name}" for name in sorted(component_flags(module)) if module.__name__.endswith("options"))
 
 
+def recorded():
+    """Yield (module, line) for every line of every release."""
+    for release in sorted(Path(__file__).with_name("releases").glob("*.txt")):
+        module = ""
+        for line in release.read_text().splitlines():
+            module = line.strip("[]") if line.startswith("[") else module
+            yield module, line
+
+
 def main() -> None:
     sys.path.insert(0, "")
+    known = set(recorded())
     files = subprocess.run(["git", "ls-files", "*.py"], capture_output=True, text=True, check=True).stdout.split()
     names = {
         ".".join(Path(file).with_suffix("").parts).removeprefix("minik8s.").removesuffix(".__init__") for file in files
@@ -105,9 +115,15 @@ def main() -> None:
     for name in sorted(names):
         is_private = re.search(r"(^|\.)_[a-z]", name)
         if not is_private and not re.match(r"(tests|docs|examples|benchmarks|setup|__\w+__|compat)\b|.*_pb2$", name):
-            print(f"[{name}]", *dict.fromkeys(describe(importlib.import_module(f"minik8s.{name}"))), sep="\n")
+            lines = dict.fromkeys(describe(importlib.import_module(f"minik8s.{name}")))
+            new = [line for line in lines if (name, line) not in known]
+            if new or (name, f"[{name}]") not in known:
+                print(f"[{name}]", *new, sep="\n")
+    known_lines = {line for _, line in known}
     for command in importlib.import_module("minik8s.cli.table").COMMANDS:
-        print(f"command {command}", *sorted(command_flags(command)))
+        line = " ".join(["command", command, *sorted(command_flags(command))])
+        if line not in known_lines:
+            print(line)
 
 
 if __name__ == "__main__":

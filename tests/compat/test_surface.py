@@ -4,7 +4,6 @@ import importlib
 import itertools
 import re
 from collections import defaultdict
-from pathlib import Path
 
 import pytest
 
@@ -14,11 +13,8 @@ from tests.compat import surface
 def released():
     """Top-level package -> (module, line) for every line of every release."""
     found = defaultdict(list)
-    for release in sorted(Path(__file__).with_name("releases").glob("*.txt")):
-        module = ""
-        for line in release.read_text().splitlines():
-            module = line.strip("[]") if line.startswith("[") else module
-            found["commands" if line.startswith("command ") else module.partition(".")[0]].append((module, line))
+    for module, line in surface.recorded():
+        found["commands" if line.startswith("command ") else module.partition(".")[0]].append((module, line))
     return found
 
 
