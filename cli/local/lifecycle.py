@@ -23,7 +23,7 @@ from minik8s.cluster.planning.apibalancer import servers_file
 from minik8s.cluster.planning.federation import MARKER
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import disk, inventory, selection
+from minik8s.cluster.state import disk, selection
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
@@ -280,7 +280,7 @@ def down(argv: list[str]) -> int:
         named = options.name
         options.name = selection.cluster(named, also_stopped=options.purge)
         home = Home(options.name)
-        existed = inventory.is_cluster(home)
+        existed = home.is_marked()
         if not existed and not named and selection.clone_kubeconfig():
             raise ClusterError("this clone's cluster runs under Compose: use docker compose down, or --name compose")
         is_clone = not existed and named == selection.COMPOSE and selection.clone()

@@ -2,7 +2,7 @@
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers._supervisor.provider import SupervisedProvider
-from minik8s.cluster.providers.interface import Member, Provider
+from minik8s.cluster.providers.interface import Member, Provider, Startup
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -27,6 +27,27 @@ def provider_of_remains(home: Home) -> Provider:
     if home.exists() or home.clone:
         return provider_of(home)
     return SupervisedProvider(home, Spec.create(home.name, SharedNetwork(), ClusterConfig()))
+
+
+def spec_of(home: Home) -> Spec | None:
+    """Return a cluster's present spec; None if it has lost that, or if there is no such cluster."""
+    return require_spec(home) if home.exists() or home.clone else None
+
+
+def require_spec(home: Home) -> Spec:
+    """Return a cluster's present spec. Raises ClusterError if there is no such cluster."""
+    return Spec.load(home) if home.exists() else provider_of(home).spec
+
+
+def provider_to_start(startup: Startup) -> Provider:
+    """Return the provider that runs the desired spec of a start. A new cluster is never a clone's."""
+    if not (startup.stored and startup.home.clone):
+        return provider_for(startup.home, startup.spec)
+    from minik8s.cluster.providers.compose.provider import ComposeProvider
+
+    provider = ComposeProvider(startup.home, None)
+    provider.spec = startup.spec
+    return provider
 
 
 def provider_for(home: Home, spec: Spec) -> Provider:

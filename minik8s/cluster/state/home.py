@@ -52,7 +52,7 @@ def root() -> Path:
 class Home:
     """The paths in one cluster's state directory. Constructing it touches nothing on disk."""
 
-    def __init__(self, name: str, parent: Path | None = None) -> None:
+    def __init__(self, name: str, parent: Path | None = None, *, may_be_a_clone: bool = True) -> None:
         if not _NAME.fullmatch(name):
             raise ClusterError(
                 f"{name!r} cannot name a cluster: use up to 20 lower-case letters, digits and '-', "
@@ -71,6 +71,7 @@ class Home:
         #: Where ``backup restore`` unpacks the cluster that is to take this one's place.
         self.restoring = self.path.parent / f".restoring-{name}"
         self.clock = self.run / "clock"
+        self._may_be_a_clone = may_be_a_clone and name == _clone.COMPOSE
 
     @classmethod
     def at(cls, path: str | Path) -> "Home":
@@ -142,13 +143,20 @@ class Home:
     @property
     def clone(self) -> str:
         """The clone whose cluster this is; empty for any other. A cluster in the directory has precedence."""
-        may_be_a_clone = self.name == _clone.COMPOSE and not self.exists() and not self.is_marked()
+        may_be_a_clone = self._may_be_a_clone and not self.exists() and not self.is_marked()
         return _clone.clone() if may_be_a_clone else ""
 
-    @property
-    def is_external(self) -> bool:
-        """Whether the user creates and starts this cluster with another tool than ``mk8s up``."""
-        return bool(self.clone)
+    def has_cluster(self) -> bool:
+        """Return whether the name leads to a cluster, or to what is left of one."""
+        return self.is_marked() or bool(self.clone)
+
+    def has_directory(self) -> bool:
+        """Return whether the cluster has a directory. A clone's has none, whatever else is at ``path``."""
+        return self.path.exists() and not self.clone
+
+    def directory_only(self) -> "Home":
+        """Return a Home that stands for what is in the directory, even if that is nothing, and never for a clone."""
+        return Home(self.name, self.path.parent, may_be_a_clone=False)
 
     def journal(self, operation: str) -> Path:
         """Return the file that records an operation until it has finished."""

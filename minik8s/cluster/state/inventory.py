@@ -92,15 +92,10 @@ def classify(name: str) -> tuple[Kind, bool]:
     return Kind.FOLDER, False
 
 
-def is_cluster(home: Home) -> bool:
-    """Return whether a cluster has lived in the directory, even if its ``cluster.json`` is lost."""
-    return home.is_marked()
-
-
 def record(home: Home) -> None:
     """Create the cluster's directory, or update its record. Call before anything else is created there."""
     found = _read_record(home).get("found", [])
-    if home.path.is_dir() and not is_cluster(home):
+    if home.path.is_dir() and not home.is_marked():
         for name, kind in Inventory(home).entries.items():
             path = home.path / name
             if kind not in (Kind.FOLDER, Kind.FOREIGN):

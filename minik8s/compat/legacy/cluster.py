@@ -22,3 +22,15 @@ def node_lines(spec: Spec, node: str) -> list[str]:
 def clone_of(home: Home) -> str:
     """Return :attr:`Home.clone`."""
     return home.clone
+
+
+def is_cluster(home: Home) -> bool:
+    """Return :meth:`Home.is_marked`."""
+    return home.is_marked()
+
+
+class FormerHome(Home):
+    @property
+    def is_external(self) -> bool:
+        """Whether the user creates and starts this cluster with another tool than ``mk8s up``."""
+        return bool(self.clone)

@@ -5,7 +5,7 @@ import re
 from minik8s.checkout import source_path
 
 #: Its name, in prose or in an identifier, and the signs by which a clone's cluster and its containers are known.
-_COMPOSE = re.compile(r"compose|\bclone\b|_clone|clone_|TOOLBOX_VARIABLE|MK8S_TOOLBOX", re.IGNORECASE)
+_COMPOSE = re.compile(r"compose|\bclone\b|_clone|clone_|\bis_external\b|TOOLBOX_VARIABLE|MK8S_TOOLBOX", re.IGNORECASE)
 
 
 def test_operations_neither_name_compose_nor_test_for_it():

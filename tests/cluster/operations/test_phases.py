@@ -195,4 +195,4 @@ def test_only_what_chooses_the_phases_of_up_takes_a_whole_provider():
     """mypy then holds each phase to the small interface that it names."""
     operations = Path(runner.__file__).parents[1]
     takers = {file.name for file in operations.rglob("*.py") if re.search(r": \W?Provider\b", file.read_text())}
-    assert takers == {"up.py", "_extras.py"}
+    assert takers == {"_extras.py"}

@@ -34,7 +34,9 @@ def test_a_clones_home_finds_the_journals_of_the_previous_release(tmp_path, clon
         file.touch()
     home.unverified_workloads.touch()
 
-    assert home.is_external
+    assert home.has_cluster()
+    assert home.is_external  # its released name
+    assert not home.directory_only().has_cluster()
     assert home.unverified_workloads.parent == folder
     assert home.journals() == {"rotate-ca": ours}
     assert home.journal("rotate-ca") == ours
@@ -44,9 +46,10 @@ def test_a_clones_home_finds_the_journals_of_the_previous_release(tmp_path, clon
 def test_a_cluster_in_the_directory_has_precedence_over_the_clones(tmp_path, clone):
     home = Home(selection.COMPOSE, tmp_path)
     assert home.clone == str(clone)
-    assert not Home("other", tmp_path).is_external
+    assert not Home("other", tmp_path).has_cluster()
 
     inventory.record(home)
 
-    assert not home.is_external
+    assert not home.clone
+    assert inventory.is_cluster(home)  # the released name of is_marked
     assert home.journal("upgrade") == home.run / "operation-upgrade.json"

@@ -24,9 +24,8 @@ from minik8s.componentbase.linux.privileges import has_root
 _T = TypeVar("_T")
 
 
-def place(options: UpOptions, home: Home, progress: Progress, run: Callable[[Startup], _T]) -> _T:
+def place(options: UpOptions, home: Home, stored: Spec | None, progress: Progress, run: Callable[[Startup], _T]) -> _T:
     """Compute the desired spec, and call ``run`` where such a cluster can be started. That may be in a fork."""
-    stored = Spec.load(home) if home.exists() else None
     if stored is None and not home.temporary:
         placement.require_free_name(home)
     orchestrator = placement.choose(options, stored, progress)

@@ -9,7 +9,6 @@ from minik8s.cluster.operations._workflow.journal import journal_of_up_part
 from minik8s.cluster.operations._workflow.runner import Phase, Step, Undo
 from minik8s.cluster.operations.lifecycle import orphans, relocation
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import imagecache
@@ -20,7 +19,7 @@ def predecessor(home: Home, progress: Progress) -> list[Phase]:
 
     Run it outside the new cluster's user namespace, since it enters that of the old.
     """
-    if home.temporary or inventory.is_cluster(home) or not orphans.of(home):
+    if home.temporary or home.is_marked() or not orphans.of(home):
         return []
     from minik8s.cluster.operations.lifecycle.down import remove_orphan
 

@@ -44,27 +44,26 @@ def down(name: str, progress: Progress, *, purge: bool = False, grace_period: fl
     elif grace_period is None:
         grace_period = GRACE_PERIOD
     with failure.explained(home):
-        if home.is_external:
-            faults.resume_all(home)
-            return registry.provider_of(home).shut_down(progress, grace_period, purge=purge)
-        if not inventory.is_cluster(home):
+        if not home.has_cluster():
             is_foreign = home.exists()  # some other program's cluster.json
             return not is_foreign and remove_orphan(home, progress)
         with failure.exclusively(home, progress.note):
             try:
-                return take_down(home, progress, purge=purge, grace_period=grace_period)
+                return _take_down_as_owner(home, progress, grace_period, purge=purge)
             except StopInterrupted:  # nothing was to follow
                 return True
 
 
 def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: float | None = None) -> bool:
-    """Stop a cluster like :func:`down`, but by default at once. The caller holds the cluster's lock.
+    """Stop the cluster in a directory like :func:`down`, but by default at once. The caller holds its lock.
 
     Ctrl-C during the ``grace_period`` kills the pods, and is raised as StopInterrupted once all is done.
     """
-    if home.is_external:  # the directory holds no cluster, and the one of that name is another
-        return False
-    spec = Spec.load(home) if home.exists() else None
+    return _take_down_as_owner(home.directory_only(), progress, grace_period, purge=purge)
+
+
+def _take_down_as_owner(home: Home, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
+    spec = registry.spec_of(home)
     is_rootless = isinstance(spec.network, Rootless) if spec else None
     if _is_unclaimed_copy(home) or is_set_aside(home):  # it has only files: processes, links and contexts are another's
         if purge:
@@ -81,8 +80,7 @@ def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: floa
 
 def abort_start(home: Home, progress: Progress, *, discard: bool, purge: bool) -> None:
     """Stop a cluster whose start has failed. ``discard`` deletes its ``cluster.json``, and ``purge`` its directory."""
-    if home.is_external:  # the new cluster has created nothing, and the one of that name is another
-        return
+    home = home.directory_only()  # the start may have failed before it made one
     try:
         with runner.uninterrupted(also_children=True), failure.explained(home):
             control.kill_unused_supervisor(home)
@@ -96,7 +94,7 @@ def abort_start(home: Home, progress: Progress, *, discard: bool, purge: bool) -
 
 
 def _is_unclaimed_copy(home: Home) -> bool:
-    if not origin.former(home.path):
+    if not (home.has_directory() and origin.former(home.path)):
         return False
     contents = Inventory(home)
     return bool(origin.original(home.path) or (contents.links and contents.is_duplicate()))
@@ -132,7 +130,7 @@ def _take_down(home: Home, progress: Progress, grace_period: float | None, *, pu
         was_running = True
         was_interrupted = True
     journal.supersede(home, journal.UPGRADE)  # the next start has one version
-    if purge and home.path.exists():
+    if purge and home.has_directory():
         if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
             kubeconfig.forget(home)
         _purge(home, progress)

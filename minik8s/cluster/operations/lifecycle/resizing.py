@@ -37,7 +37,7 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
             return [node for node in provider_of(home).spec.node_names if node not in before]
 
         new = added()  # by an earlier attempt
-        resume = provider.start_containers if home.is_external else partial(restarting.start, home, progress)
+        resume = partial(restarting.start, home, progress)
 
         def start() -> None:
             new.append(up.add_node(home, progress))

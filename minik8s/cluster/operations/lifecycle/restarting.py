@@ -19,6 +19,6 @@ def start(home: Home, progress: Progress) -> None:
     """Resume this machine's part of a cluster, as ``mk8s up`` does."""
     from minik8s.cluster.operations.lifecycle import up  # slow, and a restore needs it only after a failure
 
-    spec = up.up(up.UpOptions(home.name, parent=home.path.parent), progress).spec
+    spec = up.resume(up.UpOptions(home.name, parent=home.path.parent), home, progress).spec
     if (home.path / "kubeconfig-remote").exists():
         remote_access.kubeconfig(home, spec)

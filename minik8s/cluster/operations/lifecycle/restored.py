@@ -98,7 +98,7 @@ def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[
 def record_from_volume(home: Home, progress: Progress) -> None:
     """Give ``up`` the record that a restore beside the cluster's volumes has left, if ``up`` starts this cluster."""
     record = home.unverified_restore
-    if home.is_external or not provider_of(home).take_file(record, record):
+    if not provider_of(home).take_file(record, record):
         progress.note("the restored workloads are not verified: once the cluster has started, run mk8s why")
 
 

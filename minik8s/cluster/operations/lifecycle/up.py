@@ -16,7 +16,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
-from minik8s.cluster.providers.interface import Provider, Startup
+from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -41,14 +41,24 @@ def up(options: UpOptions, progress: Progress) -> Result:
     """
     home = Home(options.name, options.parent)
     with runner.locked(home, progress, dry_run=options.dry_run):
-        result = _placement.place(options, home, progress, _run)
-        _site.run(_extras.after_restore(home, progress), home, progress, dry_run=options.dry_run)
+        return _converge(options, home, Spec.load(home) if home.exists() else None, progress)
+
+
+def resume(options: UpOptions, home: Home, progress: Progress) -> Result:
+    """Like :func:`up`, but for the cluster that ``home`` leads to. Raises ClusterError rather than create one."""
+    with runner.locked(home, progress, dry_run=options.dry_run):
+        return _converge(options, home, registry.require_spec(home), progress)
+
+
+def _converge(options: UpOptions, home: Home, stored: Spec | None, progress: Progress) -> Result:
+    result = _placement.place(options, home, stored, progress, _run)
+    _site.run(_extras.after_restore(home, progress), home, progress, dry_run=options.dry_run)
     return result
 
 
-def _run(startup: Startup, provider: Provider | None = None) -> Result:
+def _run(startup: Startup) -> Result:
     journal = journal_of_up(startup.home)
-    provider = provider or registry.provider_for(startup.home, startup.spec)
+    provider = registry.provider_to_start(startup)
     start = _extras.start_of(provider, startup)
     settings = _extras.settings(provider, start, journal)
     sharing = _extras.sharing(start, journal)
@@ -87,11 +97,7 @@ def add_node(home: Home, progress: Progress) -> str:
     provider = registry.provider_of(home)
     provider.require_resizable()
     before = provider.spec.node_names
-    options = UpOptions(home.name, nodes=len(before) + 1)
-    if home.is_external:  # ``up`` would take its name for that of a new cluster
-        result = _run(Startup(options, home, progress, provider.spec, provider.spec, ""), provider)
-    else:
-        result = up(options, progress)
+    result = resume(UpOptions(home.name, nodes=len(before) + 1), home, progress)
     [new] = set(result.spec.node_names) - set(before)
     return new
 

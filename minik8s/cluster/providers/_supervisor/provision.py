@@ -126,7 +126,7 @@ class Actions:
 
     def _create_directory(self) -> None:
         home = self._home
-        if home.path.is_dir() and not inventory.is_cluster(home) and os.listdir(home.path):
+        if home.path.is_dir() and not home.is_marked() and os.listdir(home.path):
             self._startup.progress.note(f"{home.path} has files already: they stay yours, and down --purge keeps them")
         inventory.record(home)
         inventory.record_location(home)

@@ -183,6 +183,8 @@ class ComposeProvider(Provider):
 
     def _start_services(self, startup: Startup, states: dict[str, str], *, was_running: bool) -> None:
         progress = startup.progress
+        if self.is_clone and not startup.options.nodes:  # an interrupted `node add` is repeated
+            self.start_containers()
         while len(self.spec.node_names) < (startup.options.nodes or 0):
             self._add_node(progress)
         if self.is_clone:  # the user starts its other services
@@ -317,6 +319,9 @@ class ComposeProvider(Provider):
                 self.project.compose("--profile=*", *(("down", "--volumes") if purge else ("stop",)))
             else:
                 self.stop(list(self.states()))
+        if purge and self.is_clone:  # another cluster's go with its directory
+            for file in (*self.home.journals().values(), self.home.unverified_workloads):
+                file.unlink(missing_ok=True)
         if was_running:
             progress.done("stopped the containers")
         return was_running
@@ -593,6 +598,8 @@ class ComposeProvider(Provider):
         return code
 
     def take_file(self, path: Path, target: Path) -> bool:
+        if target.is_relative_to(self.home.path) and not self.home.has_directory():  # it stays in the volume
+            return False
         inner = f'"$MK8S_HOME"/{path.relative_to(self.home.path.parent)}'
         command = ["sh", "-c", f'test -e {inner} && mv {inner} "$0"']
         target.parent.mkdir(mode=0o700, exist_ok=True)

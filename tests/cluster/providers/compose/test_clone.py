@@ -1,0 +1,100 @@
+"""The operations treat a clone's cluster like any other, and touch no file that is not its own."""
+
+from unittest.mock import MagicMock, Mock
+
+import pytest
+
+from minik8s.cluster.operations.health.startwatch import StartWatch
+from minik8s.cluster.operations.lifecycle import down, restarting, restored, up
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.compose import toolbox
+from minik8s.cluster.providers.compose._project import OVERRIDE, Project
+from minik8s.cluster.state import selection
+from minik8s.cluster.state.home import Home
+
+QUIET = Progress(quiet=True)
+RUNNING = {
+    "Id": "id",
+    "Config": {"Env": []},
+    "State": {"Status": "running", "ExitCode": 0},
+    "NetworkSettings": {"Networks": {"clone_cluster": {}}},
+    "RestartCount": 0,
+}
+SERVICES = ("pki", "admin", "etcd-0", "node-1", "node-2")
+
+
+@pytest.fixture
+def clone(tmp_path):
+    folder = tmp_path / "clone"
+    folder.mkdir()
+    for name in ("docker-compose.yml", "small.yml"):
+        (folder / name).touch()
+    return folder
+
+
+@pytest.fixture
+def compose(monkeypatch):
+    """The stand-in for ``docker compose``, in a project whose services all run."""
+    engine = MagicMock()
+    engine.return_value.__enter__.return_value.wait.return_value = {"StatusCode": 0}
+    monkeypatch.setattr(Project, "engine", engine)
+    monkeypatch.setattr(Project, "name", "clone")
+    monkeypatch.setattr(Project, "containers", lambda _: dict.fromkeys(SERVICES, RUNNING))
+    monkeypatch.setattr(Project, "require_compose", Mock())
+    monkeypatch.setattr(Project, "compose", command := Mock())
+    monkeypatch.setattr(StartWatch, "require_writable", Mock())
+    return command
+
+
+@pytest.fixture
+def home(tmp_path, clone, compose, monkeypatch):
+    monkeypatch.delenv(selection.CLONE_VARIABLE, raising=False)
+    monkeypatch.setenv("KUBECONFIG", str(clone / "kubeconfig"))
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / "clusters"))
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/docker.sock")
+    return Home(selection.COMPOSE)
+
+
+def names_in(folder):
+    return {path.name for path in folder.iterdir()}
+
+
+@pytest.mark.parametrize(("purge", "command"), [(False, ("stop",)), (True, ("down", "--volumes"))])
+def test_down_stops_it_and_keeps_the_clone_and_a_directory_of_its_name(home, clone, compose, purge, command):
+    home.logs.mkdir(parents=True)
+    home.journal("rotate-ca").write_text("{}")
+
+    assert down.down(home.name, QUIET, purge=purge)
+
+    compose.assert_called_once_with("--profile=*", *command)
+    assert names_in(home.path) == {"logs"}
+    assert names_in(clone) == {"docker-compose.yml", "small.yml"}
+    assert list(home.journals()) == ([] if purge else ["rotate-ca"])
+
+
+@pytest.mark.parametrize("purge", [False, True])
+def test_cleaning_up_after_a_new_cluster_of_the_same_name_leaves_it_alone(home, compose, purge):
+    down.abort_start(home, QUIET, discard=True, purge=purge)
+    down.take_down(home, QUIET, purge=purge)
+    compose.assert_not_called()
+
+
+def test_it_gets_a_node_and_no_directory(home, clone, compose):
+    assert up.add_node(home, QUIET) == "node-3"
+    compose.assert_called_with("up", "--detach", "--no-deps", "--wait", "node-3", "node-3-proxy")
+    assert "node-3" in (clone / OVERRIDE).read_text()
+    assert not home.path.exists()
+
+
+def test_resuming_it_starts_only_the_containers_that_it_has(home, clone, compose):
+    restarting.start(home, QUIET)
+    compose.assert_called_once_with("up", "--detach", "--no-recreate", *SERVICES)
+    assert names_in(clone) == {"docker-compose.yml", "small.yml"}
+    assert not home.path.exists()
+
+
+def test_the_record_of_a_restore_stays_in_its_volume(home, monkeypatch):
+    monkeypatch.setattr(toolbox, "run", run := Mock())
+    restored.record_from_volume(home, progress := Mock())
+    run.assert_not_called()
+    assert "not verified" in progress.note.call_args.args[0]
