@@ -8,7 +8,8 @@
 - :mod:`.editable`: registers the checkout
 - :mod:`.bytecode`: compiles ahead
 
-docs/design/performance.md says where the time goes.
+The installation is fast because it avoids pip and a build. uv fetches the dependencies in parallel while our own code
+is compiled. Only the dependencies that a start imports are compiled first; the rest follows in the background.
 """
 
 import sys

@@ -1,4 +1,8 @@
-"""TCP connections through a kubeconfig's ``proxy-url``: HTTP CONNECT (RFC 9110) or SOCKS5 (RFC 1928, RFC 1929)."""
+"""TCP connections through a kubeconfig's ``proxy-url``: HTTP CONNECT (RFC 9110) or SOCKS5 (RFC 1928, RFC 1929).
+
+The CONNECT handshake reads its own response, because it must leave the bytes after the head in the socket. Our HTTP
+transports read ahead, and httpx would add its import time to every command behind a proxy.
+"""
 
 import base64
 import ipaddress

@@ -62,8 +62,9 @@ def test_index_links_every_page():
 
 def test_every_served_kind_is_listed_with_its_subresources():
     table = (ROOT / "docs/reference/kinds.md").read_text().partition("\n## Kinds")[2].partition("\n## ")[0]
-    rows = re.findall(r"(?m)^\| (\S+) \| (\S+) \| (.*?) \|", table)[1:]
-    assert sorted(rows) == sorted((r.api_version, r.kind, ", ".join(r.subresources) or "-") for r in RESOURCES)
+    rows = re.findall(r"(?m)^\| (\S*v\d+) \| (.*) \|", table)
+    listed = [(version, *kind) for version, kinds in rows for kind in re.findall(r"(\w+)(?: \((.*?)\))?", kinds)]
+    assert sorted(listed) == sorted((r.api_version, r.kind, ", ".join(r.subresources)) for r in RESOURCES)
 
 
 def test_upstream_map_names_are_defined_in_the_listed_paths():

@@ -1,4 +1,4 @@
-"""docs/design/security.md: every item of the benchmark is answered, and a running cluster is as the tables say."""
+"""benchmark.txt: every item of the benchmark is answered, and a running cluster is as the tables say."""
 
 import http.client
 import os
@@ -14,7 +14,7 @@ from minik8s.testing import Cluster
 from tests.conftest import REPOSITORY
 from tests.e2e.running import record
 
-TEXT = (REPOSITORY / "docs/design/security.md").read_text().partition("## The benchmark")[2]
+TEXT = (REPOSITORY / "tests/security/benchmark.txt").read_text()
 ROWS = [
     [cell.strip() for cell in line.strip("|").split(" | ")] for line in TEXT.splitlines() if re.match(r"\| \d", line)
 ]
