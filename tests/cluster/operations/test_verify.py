@@ -10,6 +10,7 @@ from minik8s.cluster import ClusterError, deadline
 from minik8s.cluster.operations._phases import firstsync, replicas, verify
 from minik8s.cluster.operations._phases.firstsync import Restarts
 from minik8s.cluster.operations._phases.replicas import Replicas
+from minik8s.cluster.operations._workflow import baselines
 from minik8s.cluster.providers.interface import Row
 from minik8s.cluster.state.spec import Spec
 
@@ -75,9 +76,9 @@ def test_each_kind_of_controller_is_read(spec, status, counts):
 def test_a_repetition_keeps_what_the_first_attempt_saw():
     first = {"ready": {WEB: 2}, "containers": ["1"], "conditions": {"node-1": []}}
     second = {"ready": {WEB: 1, "pod/new": 1}, "containers": ["2"], "conditions": {"node-1": ["NotReady"]}}
-    assert replicas.merged(first, second) == first | {"ready": {WEB: 2, "pod/new": 1}, "containers": ["1", "2"]}
+    assert baselines.merged(first, second) == first | {"ready": {WEB: 2, "pod/new": 1}, "containers": ["1", "2"]}
     del first["conditions"]  # as 0.5.0 wrote it
-    assert replicas.merged(first, second)["conditions"] == second["conditions"]
+    assert baselines.merged(first, second)["conditions"] == second["conditions"]
 
 
 def lease(holder="new", renewed=None):

@@ -45,7 +45,7 @@ def for_up(provider: Lifecycle, start: Start, edits: Edits, journal: Journal) ->
 
     go_back = undo if edits.can_go_back else Undo.IMPOSSIBLE
     change = Phase("settings", edits.description, edits.apply, check=check, undo=go_back)
-    workloads = verify.workloads(journal, start.startup.progress, restarts_pods=False)
+    workloads = verify.workloads(journal, start.startup.progress, restarts_pods=False, warns=False)
     return Extras(before_launch=[*save, change], after_launch=waits, once_usable=[workloads])
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._rewrites import userfiles
+from minik8s.cluster.operations._workflow.baselines import KUBELET_SWITCH
 from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.operations._workflow.runner import Phase, Step, Undo
 from minik8s.cluster.planning import flagfiles
@@ -104,7 +105,7 @@ class Change:
     def verification(self) -> list[Phase]:
         """Return the phase that waits for the workloads."""
         switched = set(nodes_with(self._spec, "kubelet")) ^ set(nodes_with(self._stored, "kubelet"))
-        if (switched and self._is_running) or "kubelet-switch" in self._journal.facts:
+        if (switched and self._is_running) or KUBELET_SWITCH in self._journal.facts:
             from minik8s.cluster.operations._phases import kubeletswitch
 
             return [kubeletswitch.verification(switched, self._journal, self._progress)]
@@ -112,7 +113,7 @@ class Change:
             return []
         from minik8s.cluster.operations._phases import verify  # slow to import
 
-        return [verify.workloads(self._journal, self._progress, restarts_pods=False)]
+        return [verify.workloads(self._journal, self._progress, restarts_pods=False, warns=False)]
 
     def _can_go_back(self) -> bool:
         """Return whether the settings alone change, and safely: new encryption keys may be in use at once."""

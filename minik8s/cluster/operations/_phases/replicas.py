@@ -2,21 +2,13 @@
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import NamedTuple, NotRequired, TypedDict
+from typing import NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.cluster.operations._workflow.baselines import Baseline
 
 PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
-
-
-class Baseline(TypedDict):
-    #: The number of ready pods, by the arguments with which ``mk8s why`` names their controller.
-    ready: dict[str, int]
-    #: The containers that will not survive. Until its kubelet reports, a pod's stored status still calls them ready.
-    containers: list[str]
-    #: The :func:`conditions` of each node that must gain none. The records of 0.5.0 have no nodes.
-    conditions: NotRequired[dict[str, list[str]]]
 
 
 class Replicas(NamedTuple):
@@ -42,17 +34,6 @@ def expected(ready: Iterable[Object], stale: Iterable[Object] = (), nodes: Itera
         "ready": dict(Counter(map(workload, lasting))),
         "containers": [container for pod in stale for container in _containers(pod)],
         "conditions": {meta.name(node): conditions(node) for node in nodes},
-    }
-
-
-def merged(earlier: Baseline | None, later: Baseline) -> Baseline:
-    """Add to a record that is not verified yet. By now, its operation may have stopped pods and harmed nodes."""
-    if not earlier:
-        return later
-    return {
-        "ready": dict(Counter(earlier["ready"]) | Counter(later["ready"])),
-        "containers": sorted({*earlier["containers"], *later["containers"]}),
-        "conditions": later.get("conditions", {}) | earlier.get("conditions", {}),
     }
 
 

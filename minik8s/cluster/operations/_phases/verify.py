@@ -1,8 +1,8 @@
 """The verification that ends every operation: the workloads that were ready must be ready again.
 
 First each restarted component must have acted (:mod:`.firstsync`). Then the pods, their controllers and the nodes are
-compared with a record from before the first change (:mod:`.replicas`). A record that a finished operation could not
-verify is kept, and each later ``up`` and operation warns until its workloads are ready or deleted.
+compared with a record from before the first change (:mod:`.replicas`). A record that an operation leaves unverified
+is kept, and each later ``up`` and operation warns once, until its workloads are ready or deleted.
 """
 
 import asyncio
@@ -11,9 +11,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any
-
-import orjson
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -21,7 +18,9 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import STALL_TIMEOUT, Deadline
 from minik8s.cluster.operations._phases import firstsync, replicas
 from minik8s.cluster.operations._phases.firstsync import Restarts
-from minik8s.cluster.operations._phases.replicas import Baseline, Replicas
+from minik8s.cluster.operations._phases.replicas import Replicas
+from minik8s.cluster.operations._workflow import baselines
+from minik8s.cluster.operations._workflow.baselines import WORKLOADS, Baseline
 from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
@@ -29,10 +28,8 @@ from minik8s.cluster.providers.interface import Components, Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase import wait
-from minik8s.componentbase.host import statefile
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 
-_FACT = "workloads"
 _LIST_TIMEOUT = 15.0
 _RECHECK_TIMEOUT = 10.0
 _POLL_INTERVAL = 0.5
@@ -48,10 +45,11 @@ _CONTROLLERS = {
 }
 
 
-def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = True) -> Phase:
+def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = True, warns: bool = True) -> Phase:
     """Return the phase that waits for this machine's workloads. Its check records which are ready.
 
-    If the operation ``restarts_pods``, only new containers count.
+    If the operation ``restarts_pods``, only new containers count. Unless the phase ``warns`` of what earlier
+    operations have left unverified, ``up`` does so in the same command.
     """
     restarts = Restarts()
 
@@ -62,10 +60,10 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
 
     def check() -> None:
         nonlocal restarts
-        restarts = record(provider_of(journal.home), journal, _FACT, describe, progress)
+        restarts = record(provider_of(journal.home), journal, WORKLOADS, describe, progress)
 
     def recorded() -> Baseline | None:
-        before: Baseline | None = journal.facts.get(_FACT)
+        before: Baseline | None = journal.facts.get(WORKLOADS)
         if before and not restarts_pods:  # the journals of 0.5.0 list them even so
             return {**before, "containers": []}
         return before
@@ -75,41 +73,31 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
             return
         cluster = provider_of(journal.home)  # the operation may have changed its spec
         have_returned = await_return(cluster, before, progress, restarts=restarts, nodes=cluster.spec.node_names)
-        if recheck(journal.home, progress) and have_returned:
+        journal.mark_verified(WORKLOADS)
+        if recheck(journal.home, progress, warns=warns) and have_returned:
             progress.done("the workloads that were ready are ready again")
 
-    def postpone() -> None:
-        keep(journal.home, recorded(), is_local=True)
-
     description = "wait until the workloads that are ready now are ready again"
-    return Phase("verify-workloads", description, verify, check=check, undo=Undo.NO_CHANGE, postpone=postpone)
+    return Phase("verify-workloads", description, verify, check=check, undo=Undo.NO_CHANGE)
 
 
-def keep(home: Home, before: Baseline | None, *, is_local: bool = False) -> None:
-    """Add a record to those that :func:`recheck` asks for. It ``is_local`` if it counts only this machine's pods."""
-    file = home.unverified_workloads
-    if before and before["ready"] and file.parent.is_dir():
-        earlier = _read(file)
-        marks = earlier or {"failed": True, "of_operation": True, "local": is_local}
-        statefile.write(file, orjson.dumps({**marks, **replicas.merged(earlier, before)}))
-
-
-def recheck(home: Home, progress: Progress, file: Path | None = None) -> bool:
+def recheck(home: Home, progress: Progress, file: Path | None = None, *, warns: bool = True) -> bool:
     """Wait briefly for a record whose verification has failed, if there is one. Return False if it has to stay.
 
-    Since the user may be unable to mend the workloads, this only warns.
+    Since the user may be unable to mend the workloads, this raises no error. Unless it ``warns``, it asks only once.
     """
     file = file or home.unverified_workloads
-    before = _read(file)
+    before = baselines.read(file)
     if not before.get("failed"):
         return True
     cluster = provider_of(home)
     nodes = cluster.spec.node_names if before.get("local") else None
     of_operation = before.get("of_operation")
     try:
-        are_checked = await_return(cluster, before, progress, nodes=nodes, timeout=_RECHECK_TIMEOUT)
+        are_checked = await_return(cluster, before, progress, nodes=nodes, timeout=_RECHECK_TIMEOUT if warns else 0)
     except ClusterError as error:
-        progress.note(f"since {'an earlier operation' if of_operation else 'the restore'}, {error}")
+        if warns:
+            progress.note(f"since {'an earlier operation' if of_operation else 'the restore'}, {error}")
         return False
     file.unlink()
     if are_checked and of_operation:
@@ -119,18 +107,19 @@ def recheck(home: Home, progress: Progress, file: Path | None = None) -> bool:
     return True
 
 
-def _read(file: Path) -> Any:
-    return orjson.loads(file.read_bytes()) if file.exists() else {}
-
-
 def traffic(journal: Journal, progress: Progress) -> Phase:
     """Return the phase that runs ``doctor``'s probe on this machine's nodes, if :func:`workloads` saw ready pods."""
+    had_ready_pods = False
+
+    def check() -> None:
+        nonlocal had_ready_pods
+        had_ready_pods = bool(journal.facts.get(WORKLOADS, {}).get("ready"))
 
     def verify() -> None:
-        if journal.facts.get(_FACT, {}).get("ready"):
+        if had_ready_pods:
             probe_nodes(journal.home, progress)
 
-    return Phase("verify-traffic", "send requests between test pods", verify, undo=Undo.NO_CHANGE)
+    return Phase("verify-traffic", "send requests between test pods", verify, check=check, undo=Undo.NO_CHANGE)
 
 
 def probe_nodes(home: Home, progress: Progress) -> None:
@@ -165,7 +154,7 @@ def record(
             return describe(await _pods(cluster, client), await _nodes(client, cluster.spec.node_names))
 
     try:
-        journal.facts[fact] = replicas.merged(journal.facts.get(fact), asyncio.run(ask()))
+        journal.facts[fact] = baselines.merged(journal.facts.get(fact), asyncio.run(ask()))
     except (ApiError, ConfigError, TransportError, TimeoutError) as error:  # the operation may be the repair
         if fact not in journal.facts:
             progress.note(f"cannot list the pods, so their return is not verified: {str(error) or 'no answer'}")

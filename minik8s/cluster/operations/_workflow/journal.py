@@ -6,6 +6,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.cluster.operations._workflow import baselines
 from minik8s.cluster.state.home import Home
 from minik8s.componentbase.host import statefile
 
@@ -24,7 +25,8 @@ class Journal:
     """One operation's record. ``command`` is what finishes the operation.
 
     ``facts`` are what its checks saw before the first change, in JSON. A repetition starts with the earlier attempt's.
-    Unless it is ``durable`` or has facts, the record costs no fsync, and a power cut may lose it.
+    Unless it is ``durable`` or has facts, the record costs no fsync, and a power cut may lose it. A baseline that
+    is still among the facts when they go is not verified, and is kept for later operations.
     """
 
     def __init__(self, home: Home, operation: str, command: str, *, durable: bool = True) -> None:
@@ -49,17 +51,23 @@ class Journal:
             statefile.write(self._file, orjson.dumps(record), durable=self._durable)
             self._remove(self._former_file)
 
+    def mark_verified(self, fact: str) -> None:
+        """Forget a baseline whose workloads have returned."""
+        self.facts.pop(fact, None)
+
     def require_arguments(self, arguments: str) -> None:
         """Say what a repetition needs besides the plain command."""
         self.command += f" {arguments}"
 
     def commit(self, phase: str) -> None:
         """Forget the facts from before the first change, so that no repetition goes back there from this phase."""
+        baselines.keep_among(self.home, self.facts)
         self.facts.clear()
         self.begin(phase)
 
     def finish(self, moved_to: Home | None = None) -> None:
         """Remove the record. ``moved_to`` is where the cluster's directory is, if it has moved."""
+        baselines.keep_among(moved_to or self.home, self.facts)
         self._remove(self._former_file)
         self._remove(moved_to.run / self._file.name if moved_to else self._file)
 
@@ -72,6 +80,7 @@ class Journal:
     def revert(self) -> None:
         """Forget this attempt, which was undone. An earlier one is still unfinished."""
         if self._earlier and self._file.parent.is_dir():
+            baselines.keep_among(self.home, self.facts)
             statefile.write(self._file, orjson.dumps(self._earlier))
         else:
             self.finish()

@@ -42,7 +42,7 @@ class Phase:
     - ``undo`` also runs if ``run`` failed halfway.
     - ``clean_up`` frees its scratch files or locks if this or a later phase fails, even if nothing can be undone.
     - ``recover`` gets the error in the same cases. It returns advice, or "".
-    - ``postpone`` keeps what it has yet to verify, if all changes are made and stay, but this phase does not succeed.
+    - ``postpone`` keeps a baseline that the journal lacks, if all changes stay but this phase does not succeed.
     """
 
     name: str
@@ -158,24 +158,23 @@ def _recover(
             is_going_back = is_going_back and not phase.changes_cluster
     if not changes:
         return advice
-    if is_going_back:
-        journal.revert()
+    if is_going_back and _close([journal.revert], journal.home, progress):
         is_all_kept = all(phase.undo is Undo.KEEP for phase in changes)
         return advice if is_all_kept else ["the changes were undone"]  # the advice was for the state before that
     left = [begun[-1], *remaining]
     only_verification_failed = not any(phase.changes_cluster for phase in left)
-    if only_verification_failed and has_no_way_back and _postpone(left, journal.home, progress):
-        journal.finish()
+    closing = [*filter(None, (phase.postpone for phase in left)), journal.finish]
+    if only_verification_failed and has_no_way_back and _close(closing, journal.home, progress):
         return advice
     return [*advice, f"to finish, repeat the command: {journal.command}"]
 
 
-def _postpone(phases: Sequence[Phase], home: Home, progress: Progress) -> bool:
-    """Return whether the phases have kept their records, so that the journal can go."""
+def _close(steps: Sequence[Step], home: Home, progress: Progress) -> bool:
+    """Run the steps that keep what is left to verify, and end the journal. Return whether they could."""
     try:
         with failure.explained(home):
-            for postpone in filter(None, (phase.postpone for phase in phases)):
-                postpone()
+            for step in steps:
+                step()
     except ClusterError as error:
         progress.note(f"cannot record what is left to verify: {error}")
         return False

@@ -129,7 +129,8 @@ def _take_down(home: Home, progress: Progress, grace_period: float | None, *, pu
     except StopInterrupted:
         was_running = True
         was_interrupted = True
-    journal.supersede(home, journal.UPGRADE)  # the next start has one version
+    with contextlib.suppress(OSError):  # on a full disk, the journal stays with its record
+        journal.supersede(home, journal.UPGRADE)  # the next start has one version
     if purge and home.has_directory():
         if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
             kubeconfig.forget(home)

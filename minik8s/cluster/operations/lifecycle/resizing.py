@@ -10,7 +10,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import replicas, verify
-from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations._workflow import baselines, runner
 from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import restarting, up
@@ -113,7 +113,7 @@ def _draining(
         moving = (pod for pod in ready if replicas.workload(pod) in affected)
         remaining = (obj for obj in nodes if meta.name(obj) != node and meta.name(obj) in cluster.spec.node_names)
         present = replicas.expected(moving, nodes=remaining)
-        journal.facts["evicted"] = replicas.merged(journal.facts.get("evicted"), present)
+        journal.facts[baselines.EVICTED] = baselines.merged(journal.facts.get(baselines.EVICTED), present)
 
     def evict() -> None:
         if registered:
@@ -126,10 +126,11 @@ def _draining(
             progress.note(f"{node} is schedulable again; the pods that were evicted do not move back")
 
     def await_moved() -> None:
-        evicted = journal.facts["evicted"]
+        evicted = journal.facts[baselines.EVICTED]
         verify.await_return(
             cluster, evicted, progress, is_settled=lambda pod: replicas.is_ready(pod) or _needs(pod, node)
         )
+        journal.mark_verified(baselines.EVICTED)
         stranded = {replicas.workload(pod) for pod in _ask(membership.listed(home, "pods")) if _needs(pod, node)}
         for workload in sorted(stranded.intersection(evicted["ready"])):
             progress.note(f"no other node can run all pods of {workload}")

@@ -17,6 +17,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases import replicas, verify
 from minik8s.cluster.operations._phases.firstsync import Restarts
 from minik8s.cluster.operations._rewrites import localize
+from minik8s.cluster.operations._workflow import baselines
 from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
@@ -47,7 +48,7 @@ def verify_now(
     ``keys`` are restored singly, with their saved status. Those that were ``deleted`` have lost their containers.
     """
 
-    def expected() -> replicas.Baseline:
+    def expected() -> baselines.Baseline:
         pods = _pods(saved, spec, home)
         with_kubelet = (pod for pod in pods if _NODE_LEASES + pod["spec"]["nodeName"] in saved)
         stale = _pods({key: saved[key] for key in deleted}, spec, home)
@@ -61,7 +62,7 @@ def verify_now(
         "wait for the workloads that were ready when saved",
         lambda: verify.await_return(provider_of(home), expected(), progress),
         undo=Undo.NO_CHANGE,
-        postpone=lambda: verify.keep(home, expected()),
+        postpone=lambda: baselines.keep(home, expected()),
     )
 
 
@@ -90,7 +91,7 @@ def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[
     is_guess = bool(guessed)
     if keys and home.unverified_restore.exists():  # the objects of that restore stay
         earlier = orjson.loads(home.unverified_restore.read_bytes())
-        before = replicas.merged(earlier, before)
+        before = baselines.merged(earlier, before)
         is_guess = is_guess or earlier.get("guessed", False)
     statefile.write(home.unverified_restore, orjson.dumps({**before, "guessed": is_guess}))
 
@@ -109,6 +110,7 @@ def verify_pending(home: Home, progress: Progress) -> Phase:
         if home.unverified_restore.exists():
             verify_recorded(home, progress)
             return
+        verify.recheck(home, progress)  # a cluster without a directory has these in another file
         with tempfile.TemporaryDirectory() as scratch:
             file = Path(scratch, "record")
             if provider_of(home).take_file(home.unverified_restore, file):
@@ -116,7 +118,7 @@ def verify_pending(home: Home, progress: Progress) -> Phase:
                     verify_recorded(home, progress, file)
                 finally:
                     if file.exists():
-                        verify.keep(home, orjson.loads(file.read_bytes()))
+                        baselines.keep(home, orjson.loads(file.read_bytes()))
 
     description = "wait for the workloads that a restore or another operation has left unverified"
     return Phase("verify-restore", description, run, undo=Undo.NO_CHANGE)

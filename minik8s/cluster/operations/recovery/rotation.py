@@ -92,7 +92,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             lambda: others.extend(asyncio.run(_other_machines(home, spec))),
             undo=Undo.NO_CHANGE,
         ),
-        verify.workloads(journal, progress),
+        verify.workloads(journal, progress, warns=not (provider.is_beside_data or resumes_without_up)),
         verify.traffic(journal, progress),
         *([restored.verify_pending(home, progress)] if resumes_without_up else []),
     ]

@@ -1,17 +1,20 @@
 """Which workloads a restore, or a switch of kubelets, waits for."""
 
 import json
+from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
 from minik8s.cluster import ClusterError, deadline
-from minik8s.cluster.operations._phases import kubeletswitch, verify
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal, journal_of_up, unfinished
-from minik8s.cluster.operations.lifecycle import _extras, restored
+from minik8s.cluster.operations._phases import kubeletswitch, reconfiguration, verify
+from minik8s.cluster.operations._workflow import baselines, runner
+from minik8s.cluster.operations._workflow.journal import UPGRADE, Journal, journal_of_up, unfinished
+from minik8s.cluster.operations.lifecycle import _extras, down, restored
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -200,8 +203,73 @@ def test_a_workload_that_an_operation_lost_is_named_until_it_is_ready_or_unwante
     assert not home.unverified_workloads.exists()
 
 
+def undo_it(home, journal, phases):
+    with pytest.raises(ClusterError, match="the changes were undone"):
+        runner.run([replace(phases[0], undo=lambda: None), phases[1]], journal, QUIET)
+
+
+def kill(journal, phases):
+    phases[1].check()
+    journal.begin("lose")
+    phases[0].run()
+
+
+def kill_and_stop(home, journal, phases):
+    kill(journal, phases)
+    Spec("demo", bridged=False).save(home)
+    inventory.record_location(home)
+    down.take_down(home, QUIET, purge=False)
+
+
+def kill_and_repeat_without_verification(home, journal, phases):
+    """As ``up`` does, if it finds the cluster stopped or the settings saved."""
+    kill(journal, phases)
+    runner.run([runner.Phase("start", "", lambda: None)], Journal(home, UPGRADE, ""), QUIET)
+
+
+def kill_and_commit(home, journal, phases):
+    kill(journal, phases)
+    repetition = Journal(home, UPGRADE, "")
+    runner.run([runner.Phase("publish", "", lambda: repetition.commit("publish"))], repetition, QUIET)
+
+
+@pytest.mark.parametrize("end", [undo_it, kill_and_stop, kill_and_repeat_without_verification, kill_and_commit])
+@pytest.mark.parametrize("verification", [verify.workloads, partial(kubeletswitch.verification, ["node-1"])])
+def test_no_end_of_a_journal_loses_its_unverified_record(home, items, monkeypatch, verification, end):
+    monkeypatch.setattr(verify, "_RECHECK_TIMEOUT", -1)
+    items.update(pods=[pod()], replicasets=[controller(1)])
+    journal = Journal(home, UPGRADE, "mk8s again")
+    end(home, journal, [runner.Phase("lose", "", lambda: items.update(pods=[])), verification(journal, QUIET)])
+    assert not unfinished(home)
+    assert "mk8s why replicaset/web -n shop" in said_by_up(home)
+
+    items.update(pods=[pod()])  # the operation may have ended before it restarted this container
+    assert "are ready or deleted" in said_by_up(home)
+
+
+def test_a_verified_record_is_not_kept(home, items):
+    items.update(pods=[pod()], replicasets=[controller(1)])
+    assert "ready again" in operate(home, runner.Phase("change", "", lambda: None))
+    assert not home.unverified_workloads.exists()
+
+
+def test_up_with_new_settings_names_a_lost_workload_once(home, items, monkeypatch):
+    monkeypatch.setattr(verify, "_RECHECK_TIMEOUT", -1)
+    monkeypatch.setattr(reconfiguration.control, "supervisor_alive", lambda _: True)
+    items.update(pods=[pod()], replicasets=[controller(1)])
+    with pytest.raises(ClusterError):
+        operate(home, runner.Phase("lose", "", lambda: items.update(pods=[])))
+    spec = Spec("demo")
+    spec.config.flags = {"scheduler": ["--v=2"]}
+    progress = MagicMock()
+    journal = journal_of_up(home)
+    change = reconfiguration.Change(spec, Spec("demo"), journal, progress, is_requested=True)
+    runner.run(change.verification(), journal, progress)
+    assert (str(progress.mock_calls) + said_by_up(home)).count("since an earlier operation") == 1
+
+
 def test_the_journal_stays_if_its_record_cannot_be_kept(home, items, monkeypatch):
-    monkeypatch.setattr(verify, "keep", MagicMock(side_effect=ClusterError("the disk is full")))
+    monkeypatch.setattr(baselines, "keep", MagicMock(side_effect=ClusterError("the disk is full")))
     items.update(pods=[pod()], replicasets=[controller(1)])
     with pytest.raises(ClusterError, match="repeat the command: mk8s again"):
         operate(home, runner.Phase("lose", "", lambda: items.update(pods=[])))
