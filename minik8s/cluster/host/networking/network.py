@@ -422,19 +422,38 @@ def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
         _sync_routes(spec, nodes, version)
 
 
-def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
+def lacks_routes(spec: Spec, nodes: list[dict[str, Any]]) -> bool:
+    """Return whether :func:`sync_routes` has a route to add. Raises ClusterError if the bridge is gone."""
+    with configuring() as netlink:
+        for version in spec.families:
+            gateways = {cidr: route.gateway for cidr, route in _current_routes(netlink, spec, version).items()}
+            if not _desired_routes(spec, nodes, version).items() <= gateways.items():
+                return True
+    return False
+
+
+def _desired_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> dict[Any, Any]:
+    """Return the gateway of each pod CIDR."""
     cluster_cidr = spec.cluster_cidr if version == 4 else spec.cluster_cidr6
     node_address = spec.node_address if version == 4 else spec.node_address6
     pod_cidrs = podnetworks.granted(nodes, addresses.network(cluster_cidr, version), family=version)
     desired = {pod_cidrs[name]: ip_address(node_address(name)) for name in spec.node_names if name in pod_cidrs}
     if spec.has_own_cni and spec.node_names and version == 4:  # a plugin need not keep to the podCIDRs
         desired.setdefault(ip_network(cluster_cidr), ip_address(node_address(spec.node_names[0])))
+    return desired
+
+
+def _current_routes(netlink: Rtnetlink, spec: Spec, version: int) -> dict[Any, Route]:
+    node_address = spec.node_address if version == 4 else spec.node_address6
+    bridge = index_of(netlink, spec.bridge)
+    other_gateways = (None, ip_address(node_address("gateway-0")))
+    return {r.network: r for r in netlink.routes(version) if r.index == bridge and r.gateway not in other_gateways}
+
+
+def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
+    desired = _desired_routes(spec, nodes, version)
     with configuring() as netlink:
-        bridge = index_of(netlink, spec.bridge)
-        other_gateways = (None, ip_address(node_address("gateway-0")))
-        current = {
-            r.network: r for r in netlink.routes(version) if r.index == bridge and r.gateway not in other_gateways
-        }
+        current = _current_routes(netlink, spec, version)
         for cidr, route in current.items():
             if cidr not in desired:
                 netlink.delete_route(Route(cidr, route.gateway, 0, route.protocol))

@@ -22,6 +22,7 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
+from minik8s.cluster.state.variants import Bridged
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
@@ -218,6 +219,16 @@ def _faults(home: Home, report: Status) -> dict[str, str]:
     return cut_off | dict.fromkeys(report.paused, "paused")
 
 
+def _missing_routes(provider: Handle, nodes: list[dict[str, Any]]) -> list[str]:
+    """Only a start that gets as far as ready nodes adds the routes to their pods."""
+    try:
+        lacks_routes = isinstance(provider.spec.network, Bridged) and network.lacks_routes(provider.spec, nodes)
+    except ClusterError as error:
+        return [str(error)]
+    warning = f"routes to the pods are missing, as after a start that failed; to add them: {provider.start_command}"
+    return [warning] if lacks_routes else []
+
+
 async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
     """List the real nodes, and count the hollow ones in the report. A failure becomes one of the report's problems."""
     spec = provider.spec
@@ -236,6 +247,7 @@ async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
         if clock_problem := explain(provider.home.pki, report.cluster):
             report.problems.append(clock_problem)
         return []
+    report.warnings += _missing_routes(provider, node_list["items"])
     rows = []
     for node in node_list["items"]:
         if hollow.LABEL in (node["metadata"].get("labels") or {}):

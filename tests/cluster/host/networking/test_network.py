@@ -5,12 +5,15 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from ipaddress import ip_network
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
+from minik8s.cluster.operations.health import status
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from tests.kubelet.cri.conftest import own_network
@@ -199,6 +202,18 @@ def test_pod_routes_are_updated_when_nodes_change(spec: Spec) -> None:
     assert routes() == {(f"{prefix}.128.0/24", first), (f"{prefix}.129.0/24", second)}
     network.sync_routes(spec, [node("node-2", 128)])
     assert routes() == {(f"{prefix}.128.0/24", second)}
+
+
+def test_status_warns_until_each_node_has_its_route(spec: Spec) -> None:
+    network.ensure(spec, OWNER)
+    provider = SimpleNamespace(spec=spec, start_command="mk8s up")
+    cidrs = zip(spec.node_names, ip_network(spec.cluster_cidr).subnets(new_prefix=24), strict=False)
+    nodes = [{"metadata": {"name": name}, "spec": {"podCIDR": str(cidr)}} for name, cidr in cidrs]
+    network.sync_routes(spec, nodes[:1])
+    [warning] = status._missing_routes(provider, nodes)
+    assert warning.endswith("to add them: mk8s up")
+    network.sync_routes(spec, nodes)
+    assert status._missing_routes(provider, nodes) == []
 
 
 def test_a_process_starts_in_its_nodes_network_namespace(spec: Spec) -> None:
