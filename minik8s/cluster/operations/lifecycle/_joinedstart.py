@@ -3,29 +3,31 @@
 from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.operations._phases.start import Start, phase_of
 from minik8s.cluster.operations._workflow import journal
+from minik8s.cluster.operations._workflow.runner import Step
 from minik8s.cluster.operations.lifecycle import joining
+from minik8s.cluster.operations.lifecycle._joinedlaunch import Actions
 from minik8s.cluster.operations.store import rejoin
-from minik8s.cluster.providers.interface import Action, Diagnosis, Startup
+from minik8s.cluster.providers.interface import Diagnosis, Startup
 
 
 class JoinedStart(Start):
     """It has no checks: ``join`` has checked this machine."""
 
     def __init__(self, diagnosis: Diagnosis, startup: Startup, *, was_running: bool) -> None:
-        launch = Action("processes", "start the node's missing components", self._launch)
-        super().__init__(diagnosis, startup, [phase_of(launch)], was_running=was_running)
-
-    def _launch(self) -> None:
-        startup = self.startup
         spec = startup.spec
-        if spec != startup.stored:
-            spec.save(startup.home)
         prepare = rejoin.preparation_of(spec)
-        joining.launch(startup.home, spec, startup.progress, prepare, adopt_running=startup.options.adopt_running)
-        startup.launched = True
+        actions = Actions(startup.home, spec, startup.progress, prepare, adopt_running=startup.options.adopt_running)
+        super().__init__(diagnosis, startup, list(map(phase_of, actions.listed())), was_running=was_running)
+
+    def _begin(self, first_step: Step) -> None:
+        startup = self.startup
+        if startup.spec != startup.stored:
+            startup.spec.save(startup.home)
+        super()._begin(first_step)
 
     def _wait(self) -> None:
         startup = self.startup
+        startup.launched = True
         timeout = startup.options.timeout or STALL_TIMEOUT
         catches_up = startup.spec.role.runs_control_plane
         joining.await_launched(startup.home, startup.spec, startup.progress, timeout, catches_up=catches_up)

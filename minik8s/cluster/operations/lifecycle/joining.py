@@ -18,24 +18,22 @@ from minik8s.apimachinery import names as naming
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.machines import bootstrap, discovery, joinedhost, routing, store, storepeers, wireguard
-from minik8s.cluster.machines.supervisor import MODULE
-from minik8s.cluster.operations import _layermigration
+from minik8s.cluster.machines import bootstrap, discovery, routing, store, storepeers
 from minik8s.cluster.operations._phases import verify
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import JOIN, Journal
 from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
+from minik8s.cluster.operations.lifecycle._joinedlaunch import Actions
 from minik8s.cluster.operations.nodes import settingssync
 from minik8s.cluster.operations.store import datadirs, rejoin
 from minik8s.cluster.planning import apibalancer, joined, machine
-from minik8s.cluster.processes import control
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import statefile, system
@@ -274,28 +272,8 @@ def launch(
     adopt_running: bool = False,
 ) -> None:
     """Start this host's missing processes, and wait for nothing."""
-    relocation.claim_joined(home, spec, progress)
-    inventory.record_location(home)
-    _layermigration.run_if_needed(progress)
-    # A supervisor of an earlier release would not start the balancer.
-    if API_BALANCER not in spec.ports and not control.supervisor_alive(home):
-        spec.ports[API_BALANCER] = ports.choose(API_BALANCER_PORT, spec.ports.values())
-        spec.save(home)
-    joinedhost.repair_credentials(spec, home)
-    with rejoin.returning(home, spec, progress, prepare):
-        _launch(home, spec, adopt_running=adopt_running)
-
-
-def _launch(home: Home, spec: Spec, *, adopt_running: bool) -> None:
-    network.enable_forwarding()
-    [node] = spec.node_names
-    if spec.role.wireguard:  # the kubelet listens on the WireGuard address
-        wireguard.start(spec, home)
-    home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
-    child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)
-    control.await_supervisor(home, child)
-    joinedhost.write_credentials(spec, home)
-    control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
+    for action in Actions(home, spec, progress, prepare, adopt_running=adopt_running).listed():
+        action.run()
 
 
 def _promote_member(home: Home, spec: Spec, promoter_url: str, progress: Progress) -> None:

@@ -1,4 +1,6 @@
-"""Which phases a control plane gets when it joins again."""
+"""Which phases a joined machine gets when it resumes, or joins again."""
+
+from unittest.mock import Mock
 
 import pytest
 
@@ -7,10 +9,23 @@ from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.machines import discovery
 from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations.lifecycle import joining
+from minik8s.cluster.operations.lifecycle import joining, up
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+
+
+def test_a_dry_run_of_up_lists_the_steps_of_the_launch(tmp_path):
+    home = Home("demo", tmp_path)
+    home.create()
+    Spec("demo", bridged=False, settings={"joined": {"node": "second"}}).save(home)
+    inventory.record_location(home)
+    progress = Mock()
+    up.up(up.UpOptions("demo", parent=tmp_path, dry_run=True), progress)
+    phases = [call.args[0].partition(":")[0] for call in progress.note.mock_calls]
+    steps = ["addresses", "network", "certificates", "processes", "wait"]
+    assert [phase for phase in phases if phase in steps] == steps
 
 
 @pytest.mark.parametrize("left_by", ["journal", "earlier release"])
