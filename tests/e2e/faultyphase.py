@@ -33,6 +33,9 @@ def inject(fault, target, expected):
         return dataclasses.replace(phase, run=faulty) if phase.name == target else phase
 
     def run_with_fault(phases, *arguments, **options):
+        if options.get("is_part"):
+            run(phases, *arguments, **options)
+            return
         assert expected in ("", ",".join(phase.name for phase in phases)), "the test's table lacks a phase"
         runner.run = run
         run([with_fault(phase) for phase in phases], *arguments, **options)

@@ -82,7 +82,8 @@ class Start:
         """Launch and wait again, for an undo. The options that may have made the first attempt fail do not apply."""
         startup = self.startup
         startup.options = replace(startup.options, timeout=None, api_port=None, subnet=None)
-        runner.run_part([*self.launch, *after_launch, self.wait], journal_of_up_part(startup.home), startup.progress)
+        phases = [*self.launch, *after_launch, self.wait]
+        runner.run(phases, journal_of_up_part(startup.home), startup.progress, is_part=True)
 
     def explained(self, error: ClusterError) -> ClusterError:
         """Return the error of a failed phase, with its likely causes."""

@@ -68,31 +68,17 @@ def run(
     dry_run: bool = False,
     checks: Sequence[Step] = (),
     explained: Callable[[ClusterError], ClusterError] = lambda error: error,
+    is_part: bool = False,
 ) -> None:
     """Check and run the phases or, with ``dry_run``, check and list them. Raises ClusterError.
 
     ``checks`` run before the phases' own. ``explained`` adds the causes to a phase's error, before anything is undone.
+    The ports that were claimed are released, unless the list ``is_part`` of an operation that goes on.
     """
-    try:
-        run_part(phases, journal, progress, dry_run=dry_run, checks=checks, explained=explained)
-    finally:
-        ports.release()
-
-
-def run_part(
-    phases: Sequence[Phase],
-    journal: Journal,
-    progress: Progress,
-    *,
-    dry_run: bool = False,
-    checks: Sequence[Step] = (),
-    explained: Callable[[ClusterError], ClusterError] = lambda error: error,
-) -> None:
-    """Like :func:`run`, for phases that precede an operation's list, or that one of its phases or undos consists of.
-
-    The ports that were claimed stay so.
-    """
-    with locked(journal.home, progress, dry_run=dry_run):
+    with contextlib.ExitStack() as stack:
+        if not is_part:
+            stack.callback(ports.release)
+        stack.enter_context(locked(journal.home, progress, dry_run=dry_run))
         for check in filter(None, (*checks, *(phase.check for phase in phases))):
             check()
         if dry_run:

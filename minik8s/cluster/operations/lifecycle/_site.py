@@ -48,4 +48,4 @@ def run(
 ) -> None:
     """Run phases that precede or follow those of ``up``. Most starts have none, and pay for no check."""
     if phases:
-        runner.run_part(phases, journal_of_up_part(home), progress, dry_run=dry_run, checks=checks)
+        runner.run(phases, journal_of_up_part(home), progress, dry_run=dry_run, checks=checks, is_part=True)

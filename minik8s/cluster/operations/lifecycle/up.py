@@ -115,5 +115,5 @@ def start(
     begun = _extras.start_of(registry.provider_for(home, spec), startup)
     phases = [*_extras.repairs(begun), *begun.launch]
     listing = Progress(quiet=True) if options.dry_run else progress
-    runner.run_part(phases, journal_of_up_part(home), listing, dry_run=options.dry_run, checks=begun.checks)
+    runner.run(phases, journal_of_up_part(home), listing, dry_run=options.dry_run, checks=begun.checks, is_part=True)
     return spec, startup.plan, startup.running_components
