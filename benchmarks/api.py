@@ -37,7 +37,7 @@ from operator import methodcaller
 from pathlib import Path
 from typing import Any
 
-from benchmarks import podmix
+from benchmarks import podmix, tables
 from benchmarks.apiservers import BaselineApiServer, BaselineStore, KubeApiServer
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 
@@ -413,6 +413,7 @@ def parse_flags() -> argparse.Namespace:
     parser.add_argument("--client", type=Path, help="the binary of benchmarks/clientgo (default: build it)")
     parser.add_argument("--no-client", action="store_true", help="leave out the rows that go through client-go")
     parser.add_argument("--json", action="store_true")
+    tables.add_samples_option(parser)
     flags = parser.parse_args()
     if flags.baseline and not (flags.baseline / ".venv").is_dir():
         parser.error(f"--baseline: {flags.baseline} has no .venv; run ./mk8s version there first")
@@ -457,6 +458,17 @@ def measure_rows(benches: dict[str, Bench], flags: argparse.Namespace) -> Iterat
             yield _DEAD_CONNECTION, {side: {"seconds": run.result()["p50"] / 1000} for side, run in waiting.items()}
 
 
+def rates(results: dict[str, dict[str, Figures]]) -> tables.Samples:
+    """Return the median rate of each row that has one."""
+    columns = {"etcd_raft": "minik8s", "etcd": "minik8s with etcd", "real": "kube-apiserver"}
+    samples = tables.new_samples()
+    for side, rows in results.items():
+        for name, figures in rows.items():
+            if "rate" in figures:
+                samples[name][columns.get(side, side)].append(figures["rate"])
+    return samples
+
+
 def main() -> int:
     flags = parse_flags()
     sides = [*flags.store, *(["baseline"] if flags.baseline else []), *([] if flags.alone else ["real"])]
@@ -481,6 +493,7 @@ def main() -> int:
                 progress(flags, f"{side}: {name}: {value:.2f} {unit}")
     if flags.json:
         print(json.dumps(results, indent=2))
+    tables.save(rates(results), flags.samples)
     return 0
 
 

@@ -8,6 +8,7 @@ the first. It removes them by force, and nobody reads its logs. Pods count as de
 
 CPU time is the whole machine's, so keep it quiet. The last two columns are the shares of the kubelet and of dockerd
 with containerd. A ratio is to the engine alone. It needs a static ``busybox``.
+:mod:`benchmarks.pods` compares the runtimes with each other, and with upstream.
 """
 
 import argparse
@@ -31,6 +32,7 @@ from typing import Any, NamedTuple
 
 import docker
 
+from benchmarks import tables
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import busy_seconds
 from minik8s.cluster.state import pidfile
@@ -161,6 +163,14 @@ def _run_pods(api: Any, checkout: Path, measure: Measure, pods: int, lines: int)
             measure(f"{lines:,} log lines", write_log)
 
 
+def _samples(costs: dict[str, dict[str, list[Cost]]]) -> tables.Samples:
+    samples = tables.new_samples()
+    for row, sides in costs.items():
+        for side, runs in reversed(sides.items()):  # the engine comes last
+            samples[f"{row}, s"]["minik8s" if side == str(ROOT) else side] = [cost.seconds for cost in runs]
+    return samples
+
+
 def _compare(options: argparse.Namespace) -> None:
     costs: dict[str, dict[str, list[Cost]]] = defaultdict(lambda: defaultdict(list))
 
@@ -185,6 +195,7 @@ def _compare(options: argparse.Namespace) -> None:
         for side, runs in sides.items():
             seconds, *cpu = map(statistics.median, zip(*runs, strict=True))
             print(f"  {side:<34}{seconds:8.1f}{seconds / alone:8.2f}", *(f"{each:7.1f}" for each in cpu))
+    tables.save(_samples(costs), options.samples)
 
 
 def main() -> None:
@@ -193,6 +204,7 @@ def main() -> None:
     parser.add_argument("--pods", type=int, default=100, help="0 leaves out their rows")
     parser.add_argument("--lines", type=int, default=3_000_000, help="0 leaves out their row")
     parser.add_argument("--rounds", type=int, default=1)
+    tables.add_samples_option(parser)
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if min(options.pods, options.lines) < 0 or options.rounds < 1:
@@ -217,6 +229,8 @@ def main() -> None:
         os.environ.update(engine.variables, MK8S_HOME=str(home), KUBECONFIG=f"{home}/default/kubeconfig")
         os.environ.update(MK8S_SYSTEMD_SCOPE="no")
         arguments = [f"--{name}={getattr(options, name)}" for name in ("pods", "lines", "rounds")]
+        if options.samples:
+            arguments.append(f"--samples={options.samples.resolve()}")
         module = ["env", f"--chdir={ROOT}", sys.executable, "-m", "benchmarks.dockerpods"]
         try:
             engine.run(*module, "--inside", *arguments, *map(str, options.checkouts))

@@ -8,10 +8,10 @@ over the edits. The builder's own time is that of its build command alone, on an
 
 import argparse
 import signal
-import statistics
 import time
 from collections import defaultdict
 
+from benchmarks import tables
 from tests.docs.project import BASE, VERSION, Project, project
 
 _BASE_BYTES = 180_000_000
@@ -60,13 +60,15 @@ def measure(way: str, edits: int) -> dict[str, list[float]]:
             user.run(_PACKAGES)
             build = "mk8s image build . -t shop:1 --from shop-base:1 --to /app"
         user.run(build + _DEPLOY)
+        how = "--from ..." if way == "from" else "-f Dockerfile"
+        row = f"`mk8s image build {how} --restart`" + ("" if way == "from" else f", with {way.title()}")
         for _ in range(edits):
-            times[f"mk8s image build --restart, {way}"].append(_edit(user, f"{build} --restart", 30080))
+            times[row].append(_edit(user, f"{build} --restart", 30080))
             if way != "from":
                 layers = "--layers" if way == "buildah" else ""
-                times[f"{way} build alone"].append(_edit(user, f"{way} build {layers} -t alone:1 ."))
+                times[f"`{way} build` alone"].append(_edit(user, f"{way} build {layers} -t alone:1 ."))
             if way == "docker":
-                times["docker build and docker run"].append(_edit(user, _DOCKER_RUN, 8000))
+                times["`docker build` and `docker run`, without a cluster"].append(_edit(user, _DOCKER_RUN, 8000))
         layers = len(list((user.home / ".mk8s/default/nodes/.images/layers").iterdir()))
         print(f"{way}: the cluster has {layers} layers after {edits} edits")
     return times
@@ -83,16 +85,19 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--edits", type=int, default=3)
     parser.add_argument("ways", nargs="*", default=_WAYS[:3], help=", ".join(_WAYS))
+    tables.add_samples_option(parser)
     options = parser.parse_args()
     if unknown := set(options.ways) - set(_WAYS):
         parser.error(f"{unknown.pop()} is none of {', '.join(_WAYS)}")
     for number in _ENDINGS:
         signal.signal(number, _end)
+    samples = tables.new_samples()
     for way in options.ways:
         for row, seconds in measure(way, options.edits).items():
-            print(
-                f"{row:<40}{statistics.median(seconds):6.1f} s ({min(seconds):.1f} to {max(seconds):.1f})", flush=True
-            )
+            samples[row]["time, s"] = seconds
+            print(f"{row}:", *(f"{each:.1f} s" for each in seconds), flush=True)
+    print(tables.table(samples))
+    tables.save(samples, options.samples)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """Measures how long an image takes to run in a first and a second cluster, beside Docker and ``tar``.
 
     sudo .venv/bin/python -m benchmarks.images [--runs 3] [--files 18000] [--directory DIR] [--baseline CHECKOUT]
+        [--no-root]
 
 The image has four layers with about 500 MB of this machine's files, and docker-registry serves it on loopback. With
 more ``--files``, the same files are cut into pieces. ``--directory`` keeps the image and all files. Each time runs from
@@ -16,19 +17,18 @@ import json
 import os
 import platform
 import shutil
-import statistics
 import subprocess
 import sys
 import tarfile
 import tempfile
 import time
-from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import httpx
 
+from benchmarks import tables
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import busy_seconds
 from minik8s.componentbase import wait
@@ -43,10 +43,8 @@ _SLACK_BYTES = 20_000_000
 _OCI = "application/vnd.oci.image"
 _AS_NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 
-Times = dict[str, list[tuple[float, float]]]
 
-
-def _sources() -> list[Path]:
+def _sources(files: int) -> list[Path]:
     """Choose files below /usr, so that their mean size is that of a real image."""
     chosen: list[Path] = []
     total = 0
@@ -56,7 +54,7 @@ def _sources() -> list[Path]:
         size = path.stat().st_size
         surplus = total - len(chosen) * _BYTES // _FILES
         is_too_small = surplus < -_SLACK_BYTES and size < _BYTES // _FILES
-        if len(chosen) < _FILES and surplus + size < _SLACK_BYTES and not is_too_small:
+        if len(chosen) < min(files, _FILES) and surplus + size < _SLACK_BYTES and not is_too_small:
             chosen.append(path)
             total += size
     return chosen
@@ -88,7 +86,7 @@ def _entry(archive: tarfile.TarFile, path: Path) -> tarfile.TarInfo:
 def make_layers(directory: Path, files: int) -> list[Path]:
     layers = [directory / f"{files}-{number}.tar.gz" for number in range(_LAYERS)]
     if not all(layer.exists() for layer in layers):
-        sources = _sources()
+        sources = _sources(files)
         for number, layer in enumerate(layers):
             part = sources[len(sources) * number // _LAYERS : len(sources) * (number + 1) // _LAYERS]
             _write_layer(layer.with_suffix(".partial"), part, max(1, files // _FILES))
@@ -140,15 +138,20 @@ def _serving(command: list[str], probe: list[str]) -> Iterator[None]:
 
 
 @contextmanager
-def _timed(times: Times, row: str) -> Iterator[None]:
+def _timed(times: tables.Samples, row: str) -> Iterator[None]:
     os.sync()
     busy = busy_seconds()
     began = time.monotonic()
     yield
-    times[row].append((time.monotonic() - began, busy_seconds() - busy))
+    seconds = time.monotonic() - began
+    times[row]["time, s"].append(seconds)
+    times[row]["CPU time, s"].append(busy_seconds() - busy)
+    print(f"{row}: {seconds:.1f} s", file=sys.stderr)
 
 
-def measure_ours(times: Times, label: str, checkout: Path, work: Path, user: list[str], clusters: list[str]) -> None:
+def measure_ours(
+    times: tables.Samples, label: str, checkout: Path, work: Path, user: list[str], clusters: list[str]
+) -> None:
     os.chown(work, *((65534, 65534) if user else (0, 0)))
     (work / "cluster.yaml").write_text(f"registries: [{_REGISTRY}]\n")
     variables = [f"HOME={work}", f"MK8S_HOME={work}/h", f"MK8S_IMAGE_CACHE={work}/cache"]
@@ -157,15 +160,15 @@ def measure_ours(times: Times, label: str, checkout: Path, work: Path, user: lis
     for cluster in clusters:
         try:
             _run(*mk8s, "up", "--config", work / "cluster.yaml")
-            for pod, row in (("pulled", f"{cluster} cluster"), ("present", "image present")):
+            for pod, row in (("pulled", f"{cluster} cluster"), ("present", "the node has the image")):
                 with _timed(times, f"{label}: {row}"):
                     _run(*mk8s, "run", pod, f"--image={_IMAGE}", "--restart=Never", "--attach")
         finally:
-            with _timed(times, f"{label}: down --purge"):
+            with _timed(times, f"{label}: `down --purge`"):
                 _run(*mk8s, "down", "--purge")
 
 
-def measure_docker(times: Times, work: Path) -> None:
+def measure_docker(times: tables.Samples, work: Path) -> None:
     docker = ["docker", f"--host=unix://{work}/docker.sock"]
     (work / "daemon.json").write_text(json.dumps({"features": {"containerd-snapshotter": True}}))  # as from 29
     daemon = ["dockerd", docker[1], f"--data-root={work}/data", f"--exec-root={work}/run", f"--pidfile={work}/pid"]
@@ -176,8 +179,8 @@ def measure_docker(times: Times, work: Path) -> None:
             _run(*docker, "run", "--network=none", _IMAGE)
 
 
-def measure_tar(times: Times, work: Path, layers: list[Path]) -> None:
-    with _timed(times, "tar xzf of each layer, and sync"):
+def measure_tar(times: tables.Samples, work: Path, layers: list[Path]) -> None:
+    with _timed(times, "`tar xzf` of each layer, and `sync`"):
         for layer in layers:
             _run("tar", "xzf", layer, "-C", work)
         os.sync()
@@ -189,11 +192,13 @@ def main() -> None:
     parser.add_argument("--files", type=int, default=_FILES)
     parser.add_argument("--directory", type=Path, help="where to keep the image for the next run, and all files")
     parser.add_argument("--baseline", type=Path, help="another checkout, whose first cluster is measured too")
+    parser.add_argument("--no-root", action="store_true", help="leave out root's clusters")
+    tables.add_samples_option(parser)
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if not options.inside:
         os.execvp("unshare", ["unshare", "--net", "--mount", *sys.orig_argv, "--inside"])
-    times: Times = defaultdict(list)
+    times = tables.new_samples()
     with ExitStack() as stack:
         top = Path(tempfile.mkdtemp(prefix="mk8s-images-", dir=options.directory or "/var/tmp"))
         if not options.directory:
@@ -218,18 +223,17 @@ def main() -> None:
 
         try:
             for _ in range(options.runs):
-                measure_ours(times, "root", ROOT, fresh(), [], ["first", "second"])
-                measure_docker(times, fresh())
+                if not options.no_root:
+                    measure_ours(times, "root", ROOT, fresh(), [], ["first", "second"])
                 measure_ours(times, "plain user", ROOT, fresh(), _AS_NOBODY, ["first", "second"])
+                measure_docker(times, fresh())
                 measure_tar(times, fresh(), layers)
                 if options.baseline:
                     measure_ours(times, "baseline, root", options.baseline, fresh(), [], ["first"])
         finally:
-            for row, samples in times.items():
-                seconds, cpu = zip(*samples, strict=True)
-                spread = f"({min(seconds):.1f} to {max(seconds):.1f})"
-                print(f"{row:<46}{statistics.median(seconds):6.1f} s {spread:<16}{statistics.median(cpu):6.1f} CPU s")
-            sys.stdout.flush()
+            if times:
+                print(tables.table(times), flush=True)
+        tables.save(times, options.samples)
 
 
 if __name__ == "__main__":

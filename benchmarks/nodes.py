@@ -1,10 +1,10 @@
-"""Measures pod start-up, volumes, Services, DNS and network throughput on a two-node cluster.
+"""Measures volumes, Services, DNS and network throughput on a two-node cluster.
 
-    python -m benchmarks.nodes [pods] [crowd] [claims] [services] [dns] [link]      # all of them, unless some are named
-    python -m benchmarks.nodes --runtime containerd pods
+    python -m benchmarks.nodes [claims] [services] [dns] [link]      # all of them, unless some are named
+    python -m benchmarks.nodes --runtime containerd claims
     python -m benchmarks.nodes --proxy-mode nftables services
 
-Needs root, dnsperf for ``dns`` and iperf3 for ``link``. Memory is the proportional set size.
+Needs root, dnsperf for ``dns`` and iperf3 for ``link``. :mod:`benchmarks.pods` measures the start and the cost of pods.
 """
 
 import argparse
@@ -21,7 +21,6 @@ import tempfile
 import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 from minik8s.cluster.state import pidfile
@@ -63,12 +62,6 @@ def report(label: str, durations: list[float]) -> None:
     print(f"{label:42}{statistics.median(durations) * 1000:8.0f} ms   p99 {p99 * 1000:.0f} ms, {len(durations)} times")
 
 
-async def pods(cluster: Cluster, client: Client) -> None:
-    """Measure the start-up latency of pods created one at a time."""
-    report("pod: create to Running", [await time_to_running(client, pod(f"one-{number}")) for number in range(50)])
-    await client.resource("v1", "pods").delete_collection("default")
-
-
 async def claims(cluster: Cluster, client: Client) -> None:
     """Measure the start-up latency of pods whose volume must first be provisioned."""
     durations = []
@@ -85,27 +78,6 @@ async def claims(cluster: Cluster, client: Client) -> None:
     report("claim and its pod: create to Running", durations)
     await client.resource("v1", "pods").delete_collection("default")
     await client.resource("v1", "persistentvolumeclaims").delete_collection("default")
-
-
-async def crowd(cluster: Cluster, client: Client) -> None:
-    """Measure starting 100 pods at once, and the kubelet's idle cost with them."""
-    began = time.monotonic()
-    await asyncio.gather(*(time_to_running(client, pod(f"many-{number}")) for number in range(100)))
-    print(f"{'100 pods: create to Running':42}{time.monotonic() - began:8.1f} s")
-    record = pidfile.load(cluster.home.run / f"kubelet-{NODE}.pid")
-    assert record
-    await asyncio.sleep(10)
-    before = _cpu(record.pid)
-    await asyncio.sleep(20)
-    memory = int(re.findall(r"^Pss:\s+(\d+)", Path(f"/proc/{record.pid}/smaps_rollup").read_text(), re.MULTILINE)[0])
-    print(f"{'kubelet with 100 pods':42}{memory / 1000:8.0f} MB  {(_cpu(record.pid) - before) / 20:.1%} of a core")
-    await client.resource("v1", "pods").delete_collection("default")
-
-
-def _cpu(pid: int) -> float:
-    """Return a process's CPU seconds."""
-    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-    return (int(user) + int(system)) / 100
 
 
 async def services(cluster: Cluster, client: Client) -> None:
@@ -237,8 +209,10 @@ def _gbits(iperf_output: str) -> float:
 
 
 ALL: dict[str, Callable[[Cluster, Client], Awaitable[None]]] = {
-    "pods": pods, "crowd": crowd, "claims": claims, "services": services, "dns": dns, "link": link,
+    "claims": claims, "services": services, "dns": dns, "link": link,
 }  # fmt: skip
+#: The jobs of ``benchmarks.pods`` that these names now stand for.
+_MOVED = {"pods": "batch", "crowd": "crowd"}
 
 
 async def measure(cluster: Cluster, names: list[str]) -> None:
@@ -249,10 +223,13 @@ async def measure(cluster: Cluster, names: list[str]) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("what", nargs="*", choices=[*ALL, []], help="what to measure (default: everything)")
+    parser.add_argument("what", nargs="*", choices=[*ALL, *_MOVED, []], help="what to measure (default: everything)")
     parser.add_argument("--runtime", default="native")
     parser.add_argument("--proxy-mode", default="iptables")
     options = parser.parse_args()
+    if jobs := [_MOVED[name] for name in options.what if name in _MOVED]:
+        side = "root" if options.runtime == "native" else options.runtime
+        parser.error(f"pods are measured by: python -m benchmarks.pods {side} --real DIR --jobs {' '.join(jobs)}")
     with tempfile.NamedTemporaryFile("w") as config:
         config.write(f"networking: {{kubeProxyMode: {options.proxy_mode}}}\n")
         config.flush()

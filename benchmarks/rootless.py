@@ -12,12 +12,11 @@ import os
 import shutil
 import signal
 import socket
-import statistics
 import subprocess
 import sys
-from collections import defaultdict
 from collections.abc import Iterator
 
+from benchmarks import tables
 from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 from tests.ports import free_ports
@@ -124,11 +123,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--seconds", type=float, default=2)
     parser.add_argument("--rounds", type=int, default=3)
+    tables.add_samples_option(parser)
     options = parser.parse_args()
     if os.geteuid() == 0 or not shutil.which("pasta"):
         sys.exit("run this as a plain user, with pasta installed (sudo apt-get install passt)")
     machine_port, pasta_port = map(str, free_ports(2))
-    rates = defaultdict(list)
+    rates = tables.new_samples()
     with (
         Cluster() as cluster,
         _running(*_PYTHON, "serve", machine_port),
@@ -148,15 +148,13 @@ def main() -> None:
             client = (*_PYTHON, mode, "host.minik8s.internal", machine_port, seconds)
             return cluster.kubectl("exec", "peer", "--", *client)
 
-        for _ in range(options.rounds):
+        for number in range(options.rounds):
+            print(f"round {number + 1}", file=sys.stderr)
             for row, (direction, mode) in _ROWS.items():
                 for name in ("minik8s", "pasta"):
-                    rates[row, name].append(float(measure(name, direction, mode)))
-    print(f"{'median (range)':32}{'minik8s':32}pasta")
-    for row in _ROWS:
-        samples = (rates[row, name] for name in ("minik8s", "pasta"))
-        cells = (f"{statistics.median(each):,.1f} ({min(each):,.1f} to {max(each):,.1f})" for each in samples)
-        print("".join(f"{cell:32}" for cell in (row, *cells)).rstrip())
+                    rates[row][name].append(float(measure(name, direction, mode)))
+    print(tables.table(rates, peers=["pasta"]))
+    tables.save(rates, options.samples)
 
 
 if __name__ == "__main__":

@@ -20,14 +20,14 @@ import math
 import os
 import time
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import uvloop
 from prometheus_client.parser import text_string_to_metric_families
 
-from benchmarks import scale_kills
+from benchmarks import scale_kills, tables
 from minik8s.cluster.processes.health import memory
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile
@@ -47,6 +47,8 @@ MIN_CALLS = 50
 WATCHERS = 500
 WATCHED_WRITES = 200
 Step = dict[str, Any]
+#: Keeps a figure under its row's name, for ``--samples``.
+Record = Callable[[str, float], None]
 
 
 class Usage(NamedTuple):
@@ -55,6 +57,10 @@ class Usage(NamedTuple):
     time: float
     cpu: dict[str, float]
     pss: dict[str, int]
+
+    @property
+    def mebibytes(self) -> float:
+        return sum(self.pss.values()) / 2**20
 
 
 def usage(cluster: Cluster) -> Usage:
@@ -93,14 +99,16 @@ def show_cost(unit: str, count: int, before: Usage, after: Usage) -> None:
     show_by_process("PSS, MiB", {name: pss / 2**20 for name, pss in after.pss.items()}, 0)
 
 
-def show_rest(before: Usage, after: Usage) -> None:
-    """Print the cores that were in use between two readings."""
-    seconds = after.time - before.time
-    show_by_process("cores at rest", growth(before.cpu, after.cpu, per=seconds), 3)
+def show_rest(before: Usage, after: Usage) -> float:
+    """Print the cores that were in use between two readings, and return their sum."""
+    cores = growth(before.cpu, after.cpu, per=after.time - before.time)
+    show_by_process("cores at rest", cores, 3)
+    return sum(cores.values())
 
 
-def check_slo(label: str, seconds: float, slo: float, note: str = "") -> bool:
+def check_slo(record: Record, label: str, seconds: float, slo: float, note: str = "") -> bool:
     """Print a p99 against its SLO, and return whether it is met."""
+    record(f"{label}, s (SLO: {slo:g})", seconds)
     met = seconds <= slo
     show(label, f"{seconds:.3f} s  {'meets' if met else 'MISSES'} the SLO of {slo:g} s  {note}")
     return met
@@ -132,7 +140,9 @@ def scenario_of(name: str, nodes: int, fill: list[Step], options: argparse.Names
     return Scenario.model_validate({"kind": "Scenario", "name": name, "namespaces": namespaces, "steps": steps})
 
 
-async def measure(cluster: Cluster, client: Client, name: str, nodes: int, options: argparse.Namespace) -> bool:
+async def measure(
+    cluster: Cluster, client: Client, name: str, nodes: int, options: argparse.Namespace, record: Record
+) -> bool:
     """Run one scenario, print what it cost, and return whether the SLOs were met."""
     fill = fill_steps(name, nodes * options.pods_per_node, options.rate)
     pods = sum(step["create"]["count"] * step["create"]["replicas"] for step in fill)
@@ -154,10 +164,13 @@ async def measure(cluster: Cluster, client: Client, name: str, nodes: int, optio
         if steps_after_fill == 0 and not step.error:
             took = readings[-1].time - readings[0].time
             show(f"{pods} pods Running", f"{took:.1f} s, {pods / took:.0f} a second")
+            record(f"{options.pods_per_node} pods a node are Running, s", took)
+            record("pods started a second", pods / took)
         elif steps_after_fill == 1:  # the pause lets events and statuses catch up
             show_cost("pod", pods, readings[0], readings[-1])
+            record("memory with those pods, MiB", readings[-1].mebibytes)
         elif steps_after_fill == 2:
-            show_rest(*readings[-2:])
+            record("cores in use at rest", show_rest(*readings[-2:]))
 
     run = Run(client, scenario_of(name, nodes, fill, options), on_progress=show_progress, on_step=finished)
     try:
@@ -169,16 +182,21 @@ async def measure(cluster: Cluster, client: Client, name: str, nodes: int, optio
     show("most nodes not Ready", str(max(sample.nodes_unready for sample in result.samples[1:])))
     met = [
         check_slo(
-            "pod start p99", percentile(result.steps[len(fill) + 2].during(result.pod_starts), 99), POD_START_SLO
+            record,
+            "pod start p99",
+            percentile(result.steps[len(fill) + 2].during(result.pod_starts), 99),
+            POD_START_SLO,
         ),
-        check_slo("single calls p99, client", percentile([call.seconds for call in result.calls], 99), CALL_SLO),
-        check_slo("lists p99, client", percentile([call.seconds for call in result.lists], 99), LIST_SLO),
-        *await check_server_slos(client),
+        check_slo(
+            record, "single calls p99, client", percentile([call.seconds for call in result.calls], 99), CALL_SLO
+        ),
+        check_slo(record, "lists p99, client", percentile([call.seconds for call in result.lists], 99), LIST_SLO),
+        *await check_server_slos(client, record),
     ]
     return all(met)
 
 
-async def check_server_slos(client: Client) -> list[bool]:
+async def check_server_slos(client: Client, record: Record) -> list[bool]:
     """Judge the slowest verb and resource by the API server's histograms, and one list of all pods."""
     began = time.monotonic()
     size = 0
@@ -205,9 +223,9 @@ async def check_server_slos(client: Client) -> list[bool]:
     call_p99, slowest_call = max(calls)
     list_p99, slowest_list = max(lists)
     return [
-        check_slo("single calls p99, server", call_p99, CALL_SLO, f"(bucket bound; {slowest_call})"),
-        check_slo("lists p99, server", list_p99, LIST_SLO, f"(bucket bound; {slowest_list})"),
-        check_slo("one list of all pods", full_list_seconds, LIST_SLO, f"({size / 1e6:.0f} MB)"),
+        check_slo(record, "single calls p99, server", call_p99, CALL_SLO, f"(bucket bound; {slowest_call})"),
+        check_slo(record, "lists p99, server", list_p99, LIST_SLO, f"(bucket bound; {slowest_list})"),
+        check_slo(record, "one list of all pods", full_list_seconds, LIST_SLO, f"({size / 1e6:.0f} MB)"),
     ]
 
 
@@ -252,13 +270,13 @@ async def measure_watchers(cluster: Cluster, client: Client) -> None:
 # --- a run
 
 
-async def exercise(cluster: Cluster, name: str, nodes: int, options: argparse.Namespace) -> bool:
+async def exercise(cluster: Cluster, name: str, nodes: int, options: argparse.Namespace, record: Record) -> bool:
     """Do all that the options ask of a cluster whose nodes are Ready. Return whether it passed."""
     async with Client(Config.load(str(cluster.kubeconfig)), user_agent="benchmark") as client:
         if name == "watchers":
             await measure_watchers(cluster, client)
             return True
-        passed = name == "nodes" or await measure(cluster, client, name, nodes, options)
+        passed = name == "nodes" or await measure(cluster, client, name, nodes, options, record)
         show("restarts", str(scale_kills.restarts(cluster) or "none"))
         if options.kill:
             problems = await scale_kills.kill_during_churn(cluster, client, show)
@@ -267,20 +285,27 @@ async def exercise(cluster: Cluster, name: str, nodes: int, options: argparse.Na
         return passed
 
 
-def benchmark(name: str, nodes: int, empty: Usage, options: argparse.Namespace) -> bool:
+def benchmark(name: str, nodes: int, empty: Usage, options: argparse.Namespace, samples: tables.Samples) -> bool:
     """Run one scenario in a new cluster. ``empty`` is the usage of a fresh cluster with one hollow node."""
+
+    def record(row: str, figure: float) -> None:
+        samples[row][f"{name}, {nodes:,} nodes"].append(figure)
+
     print(f"{name}, {nodes} nodes", flush=True)
     began = time.monotonic()
     settings = {"hollow": {"node-lease-duration-seconds": str(options.lease_duration or "")}}
     with Cluster(nodes=0, hollow_nodes=nodes, settings=settings) as cluster:
-        show("nodes Ready", f"{time.monotonic() - began:.1f} s after the start of mk8s up")
+        ready = time.monotonic() - began
+        record("from `mk8s up` until the nodes are Ready, s", ready)
+        show("nodes Ready", f"{ready:.1f} s after the start of mk8s up")
         time.sleep(options.rest / 2)
         registered = usage(cluster)
         show_cost("node", nodes, empty, registered)
+        record("memory without pods, MiB", registered.mebibytes)
         time.sleep(options.rest)
         show_rest(registered, usage(cluster))
         try:
-            return uvloop.run(exercise(cluster, name, nodes, options))
+            return uvloop.run(exercise(cluster, name, nodes, options, record))
         except ScenarioError as error:
             show("FAILED", f"{error}; restarts: {scale_kills.restarts(cluster) or 'none'}")
             return False
@@ -304,6 +329,7 @@ def main() -> int:
     parser.add_argument("--rest", type=float, default=20, help="seconds over which the CPU at rest is measured")
     parser.add_argument("--kill", action="store_true", help="at the end, kill each process during churn")
     parser.add_argument("--reports", type=Path, help="directory for an HTML report of each run")
+    tables.add_samples_option(parser)
     options = parser.parse_args()
     if min(*options.nodes, options.pods_per_node, options.latency_pods, options.rest) <= 0:
         parser.error("--nodes, --pods-per-node, --latency-pods and --rest must be positive")
@@ -313,7 +339,9 @@ def main() -> int:
     with Cluster(nodes=0, hollow_nodes=1) as cluster:
         time.sleep(2)
         empty = usage(cluster)
-    results = [benchmark(name, nodes, empty, options) for nodes in options.nodes for name in options.scenario]
+    samples = tables.new_samples()
+    results = [benchmark(name, nodes, empty, options, samples) for nodes in options.nodes for name in options.scenario]
+    tables.save(samples, options.samples)
     return 0 if all(results) else 1
 
 

@@ -26,7 +26,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from benchmarks import stalls
+from benchmarks import stalls, tables
 from minik8s.etcd_raft.client import EtcdClient, EtcdError, op_put, prefix_end
 
 VALUE = b"x" * 256
@@ -226,6 +226,16 @@ class Table:
     def add(self, row: str, kind: str, **figures: float) -> None:
         self.rows.setdefault(row, {}).setdefault(kind, []).append(figures)
 
+    def samples(self, suffix: str) -> tables.Samples:
+        """Return the first figure of each row, with ``suffix`` and the unit in the row's name."""
+        samples = tables.new_samples()
+        for row, kinds in self.rows.items():
+            for kind, rounds in kinds.items():
+                unit = next(iter(rounds[0]))
+                column = "minik8s" if kind == "ours" else kind
+                samples[f"{row}{suffix}, {unit}"][column] = [figures[unit] for figures in rounds]
+        return samples
+
     def show(self, row: str) -> None:
         medians: dict[str, float] = {}
         for kind, rounds in self.rows[row].items():
@@ -277,7 +287,7 @@ async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace
                 took = time.monotonic() - begin
                 cpu = cluster.cpu_seconds() - cpu
                 figures = {
-                    "/s": len(times) / took,
+                    "calls/s": len(times) / took,
                     "p50 ms": times[len(times) // 2] * 1e3,
                     "p99 ms": times[len(times) * 99 // 100] * 1e3,
                     "cpu/op us": cpu / len(times) * 1e6,
@@ -297,8 +307,8 @@ async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace
 
 async def many_keys(table: Table, clusters: list[Cluster], flags: argparse.Namespace) -> None:
     """Measure memory use and restart time with many 1 KiB keys."""
-    memory = f"memory, {flags.keys} keys of 1 KiB"
-    restart = f"restart, {flags.keys} keys"
+    memory = f"memory, {flags.keys:,} keys of 1 KiB"
+    restart = f"restart, {flags.keys:,} keys"
     for cluster in clusters:
         loader = await Loader.start(cluster.urls)
         assert await loader.run(job="fill", count=flags.keys) == flags.keys
@@ -351,7 +361,7 @@ async def _leader(cluster: Cluster) -> int:
         await asyncio.sleep(0.05)
 
 
-async def measure(size: int, flags: argparse.Namespace) -> None:
+async def measure(size: int, flags: argparse.Namespace) -> tables.Samples:
     table = Table()
     folders = {kind: Path(tempfile.mkdtemp(prefix="store-bench-")) for kind in ("ours", "etcd")}
     clusters = [Cluster("ours", None, size, folders["ours"])]
@@ -374,6 +384,7 @@ async def measure(size: int, flags: argparse.Namespace) -> None:
             cluster.close()
         for folder in folders.values():
             shutil.rmtree(folder, ignore_errors=True)
+    return table.samples(f", {size} members" if size > 1 else "")
 
 
 async def measure_stalls(kind: str, binary: str | None, keys: int) -> None:
@@ -400,6 +411,7 @@ def main() -> int:
     parser.add_argument("--load", help=argparse.SUPPRESS)
     beside = Path(sys.executable).parent / "etcd"
     parser.add_argument("--etcd", default=str(beside) if beside.exists() else shutil.which("etcd"))
+    tables.add_samples_option(parser)
     flags = parser.parse_args()
     flags.keys = flags.keys or (150_000 if flags.stalls else 100_000)
     import uvloop
@@ -413,8 +425,10 @@ def main() -> int:
             if flags.etcd:
                 runner.run(measure_stalls("etcd", flags.etcd, flags.keys))
             return 0
+        samples: tables.Samples = {}
         for size in flags.members:
-            runner.run(measure(size, flags))
+            samples |= runner.run(measure(size, flags))
+    tables.save(samples, flags.samples)
     return 0
 
 

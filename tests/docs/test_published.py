@@ -1,0 +1,55 @@
+"""``benchmarks.publish`` writes each table between its own markers, and the pages have exactly those markers."""
+
+import re
+
+import pytest
+
+from benchmarks import tables
+from benchmarks.published import BENCHMARKS, PAGE, README
+from minik8s.checkout import ROOT
+
+FIRST = "<!-- measured: a -->\nold\n<!-- end: a -->\n"
+SECOND = "<!-- measured: ab -->\n<!-- end: ab -->\n"
+
+
+def test_only_the_named_block_is_replaced():
+    renewed = tables.replace_block(f"before\n{FIRST}between\n{SECOND}after\n", "a", r"| \1 |")
+    assert renewed == f"before\n<!-- measured: a -->\n\n| \\1 |\n\n<!-- end: a -->\nbetween\n{SECOND}after\n"
+    assert tables.replace_block(renewed, "a", r"| \1 |") == renewed
+    assert tables.replace_block(SECOND, "ab", "new") == "<!-- measured: ab -->\n\nnew\n\n<!-- end: ab -->\n"
+
+
+@pytest.mark.parametrize(
+    "page",
+    [SECOND, FIRST * 2, "<!-- measured: a -->\nprose\n", f"<!-- measured: a -->\n{SECOND}<!-- end: a -->\n"],
+    ids=["missing", "twice", "unclosed", "around another"],
+)
+def test_a_page_with_wrong_markers_is_refused(page):
+    with pytest.raises(ValueError, match="<!-- end: a --> once"):
+        tables.replace_block(page, "a", "new")
+
+
+def test_a_table_has_medians_and_the_ratios_of_peers():
+    samples = {
+        "get": {"ours": [9, 2, 1], "user": [0.004], "peer": [3000]},
+        "put": {"ours": [2], "user": [3], "peer": [1]},
+    }
+    assert tables.table(samples, peers=["peer"]).splitlines() == [
+        "|  | ours | user | peer |",
+        "| --- | --- | --- | --- |",
+        "| get | 2.00 | 0.004 | 3,000 (1500.0×) |",
+        "| put | 2.00 | 3.00 | 1.00 (0.50×) |",
+    ]
+
+
+def test_a_table_with_an_empty_cell_is_refused():
+    with pytest.raises(ValueError, match="'get' has no figure for 'peer'"):
+        tables.table({"get": {"ours": [1]}, "put": {"ours": [1], "peer": [2]}})
+
+
+@pytest.mark.parametrize("page", [PAGE, README])
+def test_the_page_has_exactly_the_markers_that_the_command_writes(page):
+    text = (ROOT / page).read_text()
+    written = sorted(name for name, benchmark in BENCHMARKS.items() if page in benchmark.pages)
+    assert sorted(tables.blocks(text)) == written
+    assert len(re.findall("<!-- (?:measured|end):", text)) == 2 * len(written)
