@@ -1,7 +1,7 @@
 """Runs the published benchmarks, and writes their tables into docs/reference/performance.md and the README.
 
     micromamba create -p /tmp/k8s -c conda-forge kubernetes-server kubernetes-client go
-    sudo .venv/bin/python -m benchmarks.publish --real /tmp/k8s/bin [--trial] [TABLE ...]
+    sudo .venv/bin/python -m benchmarks.publish --real /tmp/k8s/bin [--trial] [--rounds N] [TABLE ...]
 
 It needs Debian, the packages of `sudo ./mk8s test --all`, and a quiet machine for half an hour. The plain user is
 ``nobody``, who must be able to read the checkout and its Python. Each benchmark has network, mount and PID namespaces
@@ -74,7 +74,10 @@ def _parse_options() -> argparse.Namespace:
     parser.add_argument("--client", type=Path, help="the binary of benchmarks/clientgo (default: build it with go)")
     parser.add_argument("--client-version", help="the version of client-go in that binary")
     parser.add_argument("--trial", action="store_true", help="run one tiny round of each, and change no page")
+    parser.add_argument("--rounds", type=int, help="instead of each table's own; hollow nodes always have one")
     options = parser.parse_args()
+    if options.rounds is not None and options.rounds < 1:
+        parser.error("--rounds must be at least 1")
     if unknown := set(options.tables) - set(BENCHMARKS):
         parser.error(f"{unknown.pop()} is none of {', '.join(BENCHMARKS)}")
     if bool(options.client) != bool(options.client_version):
@@ -167,7 +170,8 @@ def _run(benchmark: Benchmark, arguments: list[str], home: Path) -> int:
 def _publish(name: str, options: argparse.Namespace, versions: Versions) -> None:
     """Measure one table and write it. Raises ValueError if its benchmark failed, or left a cell empty."""
     benchmark = BENCHMARKS[name]
-    rounds = 1 if options.trial else benchmark.rounds
+    runs_once = options.trial or "{rounds}" not in benchmark.arguments
+    rounds = 1 if runs_once else options.rounds or benchmark.rounds
     arguments = shlex.split(benchmark.arguments.format(rounds=rounds))
     arguments += shlex.split(benchmark.trial) if options.trial else []
     with tempfile.TemporaryDirectory(prefix="publish-") as home:

@@ -29,9 +29,9 @@ def save(samples: Samples, file: Path | None) -> None:
 
 
 def number(figure: float) -> str:
-    if figure >= 10:
+    if abs(figure) >= 10:
         return f"{figure:,.0f}"
-    return f"{figure:.2f}" if figure >= 0.1 else f"{figure:.3f}"
+    return f"{figure:.2f}" if abs(figure) >= 0.1 else f"{figure:.3f}"
 
 
 def table(samples: Samples, peers: Collection[str] = ()) -> str:
