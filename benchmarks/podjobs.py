@@ -18,6 +18,7 @@ IMAGE = "box:1"
 _SERVE = "echo ok >/index.html; exec httpd -f -p 80 -h /"
 _FORWARDED = "127.0.0.1:18080"
 _TIMEOUT = "--timeout=600s"
+_SUCCEEDED = "jsonpath={.status.phase}=Succeeded"
 _SETTLE_SECONDS = 3
 _REST_SECONDS = 10
 
@@ -49,9 +50,13 @@ def _create(api_version: str, kind: str, name: str, spec: Object) -> None:
     shell("kubectl create -f -", json.dumps(manifest))
 
 
-def _run_pod(name: str, script: str, until: str = "jsonpath={.status.phase}=Succeeded", **container: object) -> None:
+def _run_pod(name: str, script: str, until: str = _SUCCEEDED, **container: object) -> None:
     _create("v1", "Pod", name, _pod_spec(script, **container) | {"restartPolicy": "Never"})
-    shell(f"kubectl wait pod/{name} --for={until} {_TIMEOUT}")
+    _wait_for(name, until)
+
+
+def _wait_for(pod: str, until: str = _SUCCEEDED) -> None:
+    shell(f"kubectl wait pod/{pod} --for={until} {_TIMEOUT}")
 
 
 def _run_job(pods: int) -> None:
@@ -117,6 +122,7 @@ class Jobs:
     def batch(self) -> None:
         pods = self._scaled(50)
         self._time("one pod has succeeded", lambda number: _run_pod(f"one-{number}", "true"), repeats=3)
+        self._time("of that, `kubectl wait` if it need not wait", lambda _: _wait_for("one-0"), repeats=3)
         self._time(f"a Job of {pods} pods, ten at a time", lambda _: _run_job(pods))
         shell("kubectl delete jobs,pods --all")
 
