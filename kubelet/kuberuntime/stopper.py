@@ -160,15 +160,8 @@ class ContainerStopper:
         for container in containers:
             await self._runtime.remove_container(container.id)
             self._cache.forget_container(container.id)
-            layout = self._layout
-            if not layout.on_disk:
-                continue
-            loglinks.remove(layout, container)
-            _endings.forget(layout, container)
-            _remove_log(layout.log_of(container))
-            attempt = labels.restart_count(container)
-            name = labels.container_name(container)
-            layout.termination_message(labels.pod_uid(container), name, attempt).unlink(missing_ok=True)
+            if self._layout.on_disk:
+                await asyncio.to_thread(_remove_files, self._layout, container)
 
     async def drop_old_runs(self, uid: str, name: str) -> None:
         """Remove the exited instances of the container ``name`` in pod ``uid``, except the latest, whose log ``kubectl
@@ -185,6 +178,15 @@ class ContainerStopper:
         """
         for _, path in sorted(self._layout.logs_of_runs(pod, name).items())[:-2]:
             _remove_log(path)
+
+
+def _remove_files(layout: Layout, container: ContainerStatus) -> None:
+    loglinks.remove(layout, container)
+    _endings.forget(layout, container)
+    _remove_log(layout.log_of(container))
+    attempt = labels.restart_count(container)
+    name = labels.container_name(container)
+    layout.termination_message(labels.pod_uid(container), name, attempt).unlink(missing_ok=True)
 
 
 def _remove_log(log_file: Path) -> None:

@@ -73,4 +73,4 @@ class Ipam:
 
     def _allocations(self) -> list[tuple[str, str]]:
         names = [name for name in os.listdir(self._directory) if name[0].isdigit()]
-        return [(name, os.readlink(self._directory / name)) for name in names]
+        return [(name, os.readlink(f"{self._directory}/{name}")) for name in names]

@@ -137,7 +137,7 @@ class PodNetwork:
             ip = await self.attach(sandbox, namespace, config.port_mappings)
             if span is not None:
                 span.summary = ip
-        return self.addresses_of(sandbox)
+        return self._with_ipv6(ip)
 
     async def attach(self, sandbox: str, namespace: str, ports: list[PortMapping]) -> str:
         """Create a sandbox's veth pair, address and routes, and return its IPv4 address.
@@ -198,8 +198,9 @@ class PodNetwork:
     def addresses_of(self, sandbox: str) -> list[str]:
         """Return the IPs allocated to a sandbox, IPv4 first."""
         ip = self._ipam.owners().get(sandbox) if self._ipam is not None else None
-        if ip is None:
-            return []
+        return [] if ip is None else self._with_ipv6(ip)
+
+    def _with_ipv6(self, ip: str) -> list[str]:
         return [ip, self._ipv6.for_ipv4(ip)] if self._ipv6 else [ip]
 
     async def detach(self, sandbox: str) -> None:

@@ -19,15 +19,15 @@ def is_mount(path: Path) -> bool:
 def below(path: Path) -> list[Path]:
     """Return the mount points at or below a path, in mount order."""
     prefix = os.path.join(path, "")
-    return [target for target, _ in _mounts() if f"{target}/".startswith(prefix)]
+    return [Path(target) for target, _ in _mounts() if f"{target}/".startswith(prefix)]
 
 
-def _mounts() -> Iterator[tuple[Path, bool]]:
+def _mounts() -> Iterator[tuple[str, bool]]:
     """Yield each mount point and whether its propagation is shared."""
     for line in Path("/proc/self/mountinfo").read_bytes().splitlines():
         words = line.split(b" ")
         target = words[4].decode("unicode_escape").encode("latin-1")  # spaces and the like are octal escapes
-        yield Path(os.fsdecode(target)), words[6].startswith(b"shared:")
+        yield os.fsdecode(target), words[6].startswith(b"shared:")
 
 
 def is_mounted(path: Path) -> bool:
@@ -37,7 +37,7 @@ def is_mounted(path: Path) -> bool:
 
 def share(path: Path) -> None:
     """Make a directory a shared mount, so that a container's mounts below it propagate to the node."""
-    shared = {target: is_shared for target, is_shared in _mounts() if target == path or target in path.parents}
+    shared = {Path(target): is_shared for target, is_shared in _mounts() if path.is_relative_to(target)}
     if shared[max(shared, key=lambda target: len(target.parts))]:
         return
     tree = syscalls.open_tree(str(path), action=f"bind {path}")
@@ -72,9 +72,13 @@ def unmount_below(path: Path) -> None:
 
 
 async def remove_tree(path: Path) -> None:
-    """Unmount everything below a directory, then remove it in a thread, since it may be large."""
+    """Unmount everything below a directory, then remove it. Both wait for the kernel, so they run in a thread."""
+    await asyncio.to_thread(_remove_tree, path)
+
+
+def _remove_tree(path: Path) -> None:
     unmount_below(path)
     try:
-        await asyncio.to_thread(trees.remove, path)
+        trees.remove(path)
     except OSError as error:
         log.warning("cannot remove %s: %s", path, error)

@@ -137,7 +137,7 @@ class Records:
     async def remove_container(self, id: str) -> None:
         # The record goes first: the next start removes any directory that has none.
         directory = self.container_directory(id)
-        statefile.remove(directory / "container.json")
+        await asyncio.to_thread(statefile.remove, directory / "container.json")
         self.containers.pop(id, None)
         await asyncio.to_thread(trees.remove, directory)  # it may hold very many files
 

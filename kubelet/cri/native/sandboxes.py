@@ -8,6 +8,7 @@ import os
 import secrets
 import time
 
+from minik8s.componentbase.host import trees
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.cri.native import spec
@@ -60,8 +61,8 @@ class Sandboxes:
             sandbox_id, config, time.time_ns(), self._node.mode.mode, cgroup=parent, boot_id=self._node.boot_id
         )
         sandbox.pod_network = pod_network
+        self._node.records.sandboxes[sandbox_id] = sandbox  # saved once it has a process
         try:
-            self._node.records.save_sandbox(sandbox)
             if config.log_directory:
                 os.makedirs(config.log_directory, mode=0o755, exist_ok=True)
             if self._node.cgroups.available:
@@ -148,12 +149,7 @@ class Sandboxes:
         if sandbox.boot_id == self._node.boot_id and sandbox.pid:
             kill_process(sandbox.pid, sandbox.start_time)
         if not sandbox.stopped:
-            sandbox.stopped = True
-            try:
-                self._node.records.save_sandbox(sandbox)
-            except OSError as error:
-                # The dead pause process already shows that it stopped, and removing pods must work on a full disk.
-                logger.warning("sandbox %s: %s", sandbox.id[:12], error.strerror)
+            sandbox.stopped = True  # not saved: the dead pause process shows it to the next kubelet
             self._node.events.publish(sandbox.id, sandbox.id, "CONTAINER_STOPPED_EVENT")
 
     async def remove(self, pod_sandbox_id: str) -> None:
@@ -162,6 +158,7 @@ class Sandboxes:
         if sandbox is None:
             return
         await self.stop(pod_sandbox_id)
+        await asyncio.to_thread(trees.remove, self._node.records.sandbox_directory(sandbox.id))
         self._remove_cgroup(sandbox)
         self._node.records.remove_sandbox(sandbox.id)
         self._node.events.publish(sandbox.id, sandbox.id, "CONTAINER_DELETED_EVENT")

@@ -31,6 +31,21 @@ async def next_kubelet(node: Node) -> Node:
     return node
 
 
+async def test_the_next_kubelet_knows_which_sandboxes_were_stopped(native: Node) -> None:
+    running = await native.sandbox("running")
+    stopped = await native.sandbox("stopped")
+    addresses = (await native.runtime.pod_sandbox_status(running)).ips
+    await native.runtime.stop_pod_sandbox(stopped)
+    await next_kubelet(native)
+
+    async def is_stopped() -> bool:
+        return (await native.runtime.pod_sandbox_status(stopped)).state is SandboxState.NOTREADY
+
+    await native.until(is_stopped, "the sandbox to be not ready")
+    status = await native.runtime.pod_sandbox_status(running)
+    assert (status.state, status.ips) == (SandboxState.READY, addresses)
+
+
 async def test_containers_outlive_a_kubelet_that_is_killed(native: Node, tmp_path: Path) -> None:
     """A kubelet in a process of its own starts a pod and is killed with SIGKILL; ours takes the pod over."""
     script = f"""

@@ -1,5 +1,6 @@
 """Records which copy of each layer a container runs on. A layer that is pulled again has the same name."""
 
+import contextlib
 import os
 from collections.abc import Iterable
 from pathlib import Path
@@ -34,6 +35,14 @@ def _identity(layer: Path) -> str:
     return f"{status.st_dev}:{status.st_ino}"
 
 
+def write_record(path: Path, data: bytes) -> None:
+    """Write a container's record, unless it has that content. ext4 flushes a file that replaces another."""
+    with contextlib.suppress(FileNotFoundError):
+        if path.read_bytes() == data:
+            return
+    statefile.write(path, data, durable=False)
+
+
 class Mounts:
     """The records of the store in ``root``: a file for each container, with a line for each layer."""
 
@@ -43,7 +52,7 @@ class Mounts:
     def write(self, container: str, layers: Iterable[Path]) -> None:
         self._folder.mkdir(exist_ok=True)
         lines = "".join(f"{layer.name} {_identity(layer)}\n" for layer in layers)
-        statefile.write(self._folder / container, lines.encode(), durable=False)
+        write_record(self._folder / container, lines.encode())
 
     def clear(self, container: str) -> None:
         self._folder.mkdir(exist_ok=True)

@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from minik8s.componentbase.formats.imagereference import InvalidReference, Reference, parse
-from minik8s.componentbase.host import layerholds, statefile
+from minik8s.componentbase.host import layerholds
 from minik8s.kubelet.cri.native.imagestore import _mounts, _platforms
 from minik8s.kubelet.cri.native.imagestore._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
 from minik8s.kubelet.cri.native.imagestore._layers import HOST_LAYER, LayerStore, layer_name
@@ -270,7 +270,7 @@ class ImageStore:
         image_ids = list(image_ids)
         entries = filter(None, map(self._index.entries().get, image_ids))
         self._mounts.write(container, [self.layers / name for entry in entries for name in layer_names(entry)])
-        statefile.write(directory / container, "\n".join(image_ids).encode(), durable=False)
+        _mounts.write_record(directory / container, "\n".join(image_ids).encode())
 
     def unmounted(self, container: str) -> None:
         """Record that a container has exited. It keeps its images, but no longer runs on their layers."""
