@@ -19,7 +19,7 @@ _SERVE = "echo ok >/index.html; exec httpd -f -p 80 -h /"
 _FORWARDED = "127.0.0.1:18080"
 _TIMEOUT = "--timeout=600s"
 _SUCCEEDED = "jsonpath={.status.phase}=Succeeded"
-_SETTLE_SECONDS = 3
+_SETTLE_SECONDS = 5  # the process that renders OpenAPI documents for kubectl ends after three
 _REST_SECONDS = 10
 
 
@@ -128,6 +128,7 @@ class Jobs:
 
     def crowd(self) -> None:
         pods = self._scaled(100)
+        time.sleep(_SETTLE_SECONDS)
         before = _mebibytes()
         self._time(f"{pods} pods are ready", lambda _: _deploy(pods))
         time.sleep(_SETTLE_SECONDS)
