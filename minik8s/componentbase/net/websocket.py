@@ -1,18 +1,26 @@
 """The server side of WebSocket (RFC 6455) on an upgraded connection.
 
-wsproto does the framing. It is imported on first use, so that a process that serves no WebSocket does not load it.
+wsproto does the framing, except for whole binary messages. It is imported on first use, so that a process that serves
+no WebSocket does not load it.
 """
 
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING
 
+from minik8s.componentbase.net import _websocketframes
 from minik8s.componentbase.net.httprequest import encode_response_head
+
+if TYPE_CHECKING:
+    from wsproto.frame_protocol import Frame
 
 TEXT = 0x1
 BINARY = 0x2
+_CLOSE = 0x8
+_PING = 0x9
 _MAX_MESSAGE = 32 << 20
-_CHUNK = 1 << 16
+_CHUNK = 1 << 18
 _NORMAL_CLOSURE = 1000
 
 
@@ -41,44 +49,73 @@ class WebSocket:
         self._writer = writer
         self._max_message = most
         self._frames = FrameProtocol(client=False, extensions=[])
+        self._buffer = bytearray()
+        #: The start of a message whose last frame is still to come.
+        self._fragments: bytearray | None = None
         self._closed = False
 
     async def messages(self) -> AsyncIterator[bytes]:
         """Yield the client's text and binary messages until it closes or disconnects. Answers pings."""
-        from wsproto.frame_protocol import Opcode, ParseFailed
-
-        message = bytearray()
+        buffer = self._buffer
         while True:
-            try:
-                for frame in self._frames.received_frames():
-                    if frame.opcode is Opcode.CLOSE:
-                        await self.close()
-                        return
-                    assert not isinstance(frame.payload, tuple)
-                    payload = frame.payload.encode() if isinstance(frame.payload, str) else frame.payload
-                    if frame.opcode is Opcode.PING:
-                        with contextlib.suppress(OSError):  # the messages after it are still to be read
-                            await self._write(self._frames.pong(payload))
-                    elif frame.opcode is not Opcode.PONG:
-                        message += payload
-                        if len(message) > self._max_message:
-                            raise WebSocketError("message too long")
-                        if frame.message_finished:
-                            yield bytes(message)
-                            message.clear()
-            except ParseFailed as error:
-                raise WebSocketError(str(error)) from None
-            try:
-                data = await self._reader.read(_CHUNK)
-            except OSError:
-                return
-            if not data:
-                return
-            self._frames.receive_bytes(data)
+            header = _websocketframes.read_header(buffer)
+            if header is not None and header.length > self._max_message:
+                raise WebSocketError("message too long")
+            if header is None or len(buffer) < header.size + header.length:
+                if not await self._read_more():
+                    return
+            elif header.is_binary_message and self._fragments is None:
+                yield _websocketframes.pop_payload(buffer, header)
+            else:
+                frame = self._pop_frame(header.size + header.length)
+                if frame.opcode == _CLOSE:
+                    await self.close()
+                    return
+                if (message := await self._receive(frame)) is not None:
+                    yield message
+
+    async def _read_more(self) -> bool:
+        """Add input to the buffer. Return False if the connection has ended."""
+        try:
+            data = await self._reader.read(_CHUNK)
+        except OSError:
+            return False
+        self._buffer += data
+        return bool(data)
+
+    def _pop_frame(self, size: int) -> "Frame":
+        """Have wsproto validate and decode the frame that is the buffer's first ``size`` bytes."""
+        from wsproto.frame_protocol import ParseFailed
+
+        self._frames.receive_bytes(bytes(self._buffer[:size]))
+        del self._buffer[:size]
+        try:
+            return next(self._frames.received_frames())
+        except ParseFailed as error:
+            raise WebSocketError(str(error)) from None
+
+    async def _receive(self, frame: "Frame") -> bytes | None:
+        """Answer a ping, or add a fragment to its message. Return the message if it is complete."""
+        assert not isinstance(frame.payload, tuple)
+        payload = frame.payload.encode() if isinstance(frame.payload, str) else frame.payload
+        if frame.opcode == _PING:
+            with contextlib.suppress(OSError):  # the messages after it are still to be read
+                await self._write(self._frames.pong(payload))
+        if frame.opcode.iscontrol():
+            return None
+        message = self._fragments or bytearray()
+        message += payload
+        if len(message) > self._max_message:
+            raise WebSocketError("message too long")
+        self._fragments = None if frame.message_finished else message
+        return bytes(message) if frame.message_finished else None
 
     async def send(self, data: bytes, kind: int = BINARY) -> None:
         """Send one message, waiting while the client is slow to read. A TEXT message must be UTF-8."""
-        await self._write(self._frames.send_data(data.decode(errors="replace") if kind == TEXT else data))
+        if kind == TEXT:
+            await self._write(self._frames.send_data(data.decode(errors="replace")))
+        else:
+            await self._write(_websocketframes.binary_message(data))
 
     async def _write(self, frame: bytes | bytearray) -> None:
         if self._closed or self._writer.is_closing():

@@ -1,4 +1,5 @@
 import asyncio
+import itertools
 import struct
 
 import pytest
@@ -49,7 +50,7 @@ def test_handshake_matches_the_example_in_rfc_6455() -> None:
     assert b"Sec-WebSocket-Protocol: chat\r\n" in head
 
 
-@pytest.mark.parametrize("size", [0, 1, 125, 126, 65535, 65536, 200_000])
+@pytest.mark.parametrize("size", [0, 1, 125, 126, 511, 512, 513, 65535, 65536, 200_000])
 async def test_messages_of_every_length_arrive(size: int) -> None:
     data = bytes(i % 251 for i in range(size))
     assert (await received(frame(2, data)))[0] == [data]
@@ -67,13 +68,48 @@ async def test_close_frame_is_echoed_and_ends_the_messages() -> None:
     assert sent == b"\x88\x02\x03\xe8"
 
 
-async def test_unmasked_client_frame_is_a_protocol_error() -> None:
+@pytest.mark.parametrize(
+    "frames",
+    [
+        pytest.param(frame(2, b"x", mask=None), id="unmasked"),
+        pytest.param(frame(0x42, b"x"), id="reserved bit"),
+        pytest.param(frame(3, b"x"), id="unknown opcode"),
+        pytest.param(frame(0, b"x"), id="continuation of nothing"),
+        pytest.param(frame(2, b"a", final=False) + frame(2, b"b"), id="message within a message"),
+        pytest.param(frame(1, b"\xff"), id="text that is not UTF-8"),
+        pytest.param(b"\x82\xfe\x00\x01" + bytes(5), id="short length in 16 bits"),
+        pytest.param(b"\x82\xff" + struct.pack(">Q", 126) + bytes(130), id="short length in 64 bits"),
+        pytest.param(b"\x82\xff" + struct.pack(">Q", 1 << 40), id="too long"),
+    ],
+)
+async def test_invalid_frames_are_protocol_errors(frames: bytes) -> None:
     with pytest.raises(WebSocketError):
-        await received(frame(2, b"x", mask=None))
+        await received(frames)
 
 
-@pytest.mark.parametrize(("size", "head"), [(5, 2), (300, 4), (70_000, 10)])
+async def test_the_limit_applies_to_the_sum_of_fragments() -> None:
+    reader = asyncio.StreamReader()
+    reader.feed_data(frame(2, bytes(200), final=False) + frame(0, bytes(200)))
+    with pytest.raises(WebSocketError, match="too long"):
+        await anext(WebSocket(reader, _Writer(), 300).messages())  # type: ignore[arg-type]
+
+
+async def test_frames_may_arrive_a_byte_at_a_time() -> None:
+    long = bytes(range(256)) * 3
+    frames = [frame(2, long), frame(1, b"text"), frame(2, b"", final=False), frame(0, b"end"), frame(2, b"last")]
+    remaining = iter(b"".join(frames))
+
+    class Reader:
+        async def read(self, _size: int) -> bytes:
+            return bytes(itertools.islice(remaining, 1))
+
+    socket = WebSocket(Reader(), _Writer())  # type: ignore[arg-type]
+    assert [message async for message in socket.messages()] == [long, b"text", b"end", b"last"]
+
+
+@pytest.mark.parametrize(("size", "head"), [(0, 2), (125, 2), (126, 4), (65535, 4), (65536, 10)])
 async def test_sent_frames_use_the_shortest_length_encoding(size: int, head: int) -> None:
     writer = _Writer()
     await WebSocket(asyncio.StreamReader(), writer).send(b"x" * size)  # type: ignore[arg-type]
     assert len(writer.sent) == size + head
+    assert writer.sent == frame(2, b"x" * size, mask=None)
