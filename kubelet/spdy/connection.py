@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 
 from minik8s.kubelet.spdy import frames
 
-_CHUNK = 64 * 1024  # a full pipe, in one frame and one write
+_CHUNK = 256 * 1024  # one whole read of a socket or pipe, in one frame and one write
 _MAX_STREAMS = 1000
 _REFUSED_STREAM = 3  # a status of RST_STREAM
 _MAX_UNREAD_BYTES = 1 << 20

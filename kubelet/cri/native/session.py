@@ -1,6 +1,7 @@
 """Exec and attach sessions of the native runtime: asynchronous byte streams over pipes or a terminal."""
 
 import asyncio
+import contextlib
 import fcntl
 import os
 import struct
@@ -11,8 +12,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from minik8s.kubelet.cri.native.spawning import resolve
 from minik8s.kubelet.criapi import RuntimeServiceError
 
-_CHUNK = 65536
+_CHUNK = 1 << 18
+_DEFAULT_PIPE_BYTES = 1 << 16
 _MAX_QUEUED = 64  # unread chunks at which reading pauses, which blocks the process
+_MAX_QUEUED_BYTES = 4 << 20
 _DRAIN_SECONDS = 1.0  # how long an exec's output is still read after the exit, since a child may keep the pipe open
 _MAX_PIPE_BYTES = 1 << 20  # the most that a process can make its pipe hold
 _FULL_PIPE_BYTES = 1 << 15  # the least that a full pipe holds
@@ -70,7 +73,9 @@ class Session:
         """Queue a chunk of output, and pause reading if the queue is full."""
         self._read(stream, fd)
         is_last_of_monitor = self._from_monitor and self._exit.done()  # which is little, and keeps it from exiting
-        if len(self._chunks) >= _MAX_QUEUED and not self._paused and not is_last_of_monitor:
+        queued_bytes = sum(len(data) for _, data in self._chunks)
+        is_full = len(self._chunks) >= _MAX_QUEUED or queued_bytes >= _MAX_QUEUED_BYTES
+        if is_full and not self._paused and not is_last_of_monitor:
             self._paused = True
             for open_fd in self._outputs.values():
                 self._loop.remove_reader(open_fd)
@@ -86,6 +91,8 @@ class Session:
         if data:
             self._chunks.append((stream, data))
             self._last_read_sizes[stream] = len(data)
+            if len(data) == _DEFAULT_PIPE_BYTES and not self._from_monitor:
+                _enlarge(fd)
         else:
             self._may_be_cut |= self._lossy and self._last_read_sizes.get(stream, 0) >= _FULL_PIPE_BYTES
             self._close_output(stream)
@@ -197,6 +204,13 @@ class Session:
         """Close all descriptors without killing the process."""
         self._exit.cancel()
         self._release()
+
+
+def _enlarge(fd: int) -> None:
+    """Let a pipe that was full hold a whole chunk. Others stay small, since a user's pipes share a limit."""
+    with contextlib.suppress(OSError):  # a terminal, or that limit is reached
+        if fcntl.fcntl(fd, fcntl.F_GETPIPE_SZ) < _CHUNK:
+            fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, _CHUNK)
 
 
 def pipes(count: int) -> list[tuple[int, int]]:

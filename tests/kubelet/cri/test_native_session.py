@@ -1,6 +1,7 @@
 """The end of a native session's output, with a pipe in place of the process or its monitor."""
 
 import asyncio
+import fcntl
 import os
 
 import pytest
@@ -36,3 +37,17 @@ async def test_attach_through_a_monitor_of_0_2_0_fails_only_if_it_may_have_dropp
     assert await output_of(ended_after(full_pipe, from_monitor=True)) == full_pipe
     with pytest.raises(RuntimeServiceError, match="may be incomplete"):
         await output_of(ended_after(full_pipe, from_monitor=True, lossy=True))
+
+
+@pytest.mark.parametrize(("written", "capacity"), [(100, 1 << 16), (1 << 16, 1 << 18)])
+async def test_only_a_pipe_that_was_full_is_enlarged(written: int, capacity: int) -> None:
+    [(read_end, write_end)] = session.pipes(1)
+    fcntl.fcntl(write_end, fcntl.F_SETPIPE_SZ, 1 << 16)  # the default depends on the page size
+    os.write(write_end, bytes(written))
+    running = session.Session({1: read_end}, -1, wait=asyncio.Event().wait, kill=None)
+    try:
+        assert await anext(running.output()) == (1, bytes(written))
+        assert fcntl.fcntl(write_end, fcntl.F_GETPIPE_SZ) == capacity
+    finally:
+        running.close()
+        os.close(write_end)
