@@ -5,10 +5,13 @@ import json
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
+from benchmarks.startup import cpu_seconds
 from benchmarks.startup_pairs import busy_seconds
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.processes.health import memory
@@ -75,15 +78,25 @@ def _deploy(replicas: int) -> None:
 
 
 @contextlib.contextmanager
-def _forwarding(pod: str) -> Iterator[None]:
+def _forwarding(pod: str) -> Iterator[Callable[[], float]]:
+    """Run ``kubectl port-forward``. Yield a function that returns its CPU seconds so far."""
     command = ["kubectl", "port-forward", pod, f"{_FORWARDED.partition(':')[2]}:80"]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as forwarder:
         try:
             if not wait.until(lambda: shell(f"curl -s {_FORWARDED} || true") == "ok", 60):
                 raise SystemExit("kubectl port-forward does not answer")
-            yield
+            yield partial(cpu_seconds, forwarder.pid)
         finally:
             forwarder.terminate()
+
+
+@contextlib.contextmanager
+def _timed_kubectl() -> Iterator[tuple[str, Callable[[], float]]]:
+    """Yield a prefix for a pipeline that times its kubectl, and a function that returns the CPU seconds so far."""
+    with tempfile.NamedTemporaryFile() as times:
+        timed = f'{{ time command kubectl "$@" 2>&3; }} 3>&2 2>>{times.name}'
+        prefix = f"LC_ALL=C TIMEFORMAT='%U %S'; kubectl() {{ {timed}; }};"
+        yield prefix, lambda: sum(map(float, Path(times.name).read_text().split()))
 
 
 class Jobs:
@@ -108,12 +121,17 @@ class Jobs:
             seconds.append(time.monotonic() - began)
         self._record(f"{row}, s", statistics.median(seconds))
 
-    def _time_output(self, row: str, command: str, expected: int) -> None:
+    def _time_output(self, row: str, command: str, expected: int, kubectl_seconds: Callable[[], float]) -> None:
+        """Time a pipeline, and record kubectl's own CPU time too, which no server can save."""
+
         def job(_number: int) -> None:
             if (output := shell(command)) != str(expected):
                 raise SystemExit(f"{command} printed {output}, not {expected}")
 
-        self._time(row, job, repeats=3)
+        repeats = 3
+        before = kubectl_seconds()
+        self._time(row, job, repeats)
+        self._record(f"{row}, kubectl's CPU s", (kubectl_seconds() - before) / repeats)
 
     def rest(self) -> None:
         time.sleep(_SETTLE_SECONDS)
@@ -145,11 +163,13 @@ class Jobs:
         probe = {"httpGet": {"port": 80}, "periodSeconds": 1}
         _run_pod("server", f"head -c {size} /dev/urandom >/big; {_SERVE}", "condition=Ready", readinessProbe=probe)
         self._time("`exec true`", lambda _: shell("kubectl exec server -- true"), repeats=7)
-        self._time_output(f"{megabytes} MB out of `exec`", "kubectl exec server -- cat /big | wc -c", size)
-        upload = f"head -c {size} /dev/zero | kubectl exec -i server -- wc -c"
-        self._time_output(f"{megabytes} MB into `exec`", upload, size)
-        with _forwarding("server"):
-            self._time_output(f"{megabytes} MB through `port-forward`", f"curl -s {_FORWARDED}/big | wc -c", size)
+        with _timed_kubectl() as (timed, cpu):
+            download = f"{timed} kubectl exec server -- cat /big | wc -c"
+            self._time_output(f"{megabytes} MB out of `exec`", download, size, cpu)
+            upload = f"{timed} head -c {size} /dev/zero | kubectl exec -i server -- wc -c"
+            self._time_output(f"{megabytes} MB into `exec`", upload, size, cpu)
+        with _forwarding("server") as cpu:
+            self._time_output(f"{megabytes} MB through `port-forward`", f"curl -s {_FORWARDED}/big | wc -c", size, cpu)
             requests = f"curl -s '{_FORWARDED}/?[1-{connections}]' | wc -l"
-            self._time_output(f"{connections} connections through `port-forward`", requests, connections)
+            self._time_output(f"{connections} connections through `port-forward`", requests, connections, cpu)
         shell("kubectl delete pod server")
