@@ -1,0 +1,1 @@
+"""The parts of :class:`ComposeProvider`, one for each job. :mod:`.handle` has what they share."""
