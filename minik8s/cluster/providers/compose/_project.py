@@ -4,13 +4,13 @@ import contextlib
 import os
 import re
 import socket
-import subprocess
 from collections.abc import Iterator
 from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.providers.compose._command import Command
 from minik8s.cluster.providers.compose._containers import ONE_OFF, PROJECT, SERVICE, STAND_IN_SUFFIX, inspect_services
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.spec import Spec
@@ -22,7 +22,6 @@ OVERRIDE = "docker-compose.override.yml"
 _SCRATCH = ".mk8s-override.yml"
 SOCKET = "/var/run/docker.sock"
 _ENGINE_TIMEOUT = 300
-_ERROR_LINES = 15
 
 #: What the engine returns for ``docker inspect``.
 Container = dict[str, Any]
@@ -193,6 +192,13 @@ class Project:
 
     def compose(self, *arguments: str, override: str = "", quiet: bool = False) -> bytes:
         """Run ``docker compose`` on the project, as :meth:`run` does. ``override`` is the text of one more file."""
+        with self.composing(*arguments, override=override, quiet=quiet) as command:
+            command.wait()
+        return command.output
+
+    @contextlib.contextmanager
+    def composing(self, *arguments: str, override: str = "", quiet: bool = False) -> Iterator[Command]:
+        """Like :meth:`compose`, but yield the running command, which the end of the block ends."""
         self.require_compose()
         variables = dict(self.variables)
         with contextlib.ExitStack() as cleanup:
@@ -204,21 +210,15 @@ class Project:
             if override:
                 statefile.write(self.directory / _SCRATCH, override.encode(), durable=False)
                 cleanup.callback((self.directory / _SCRATCH).unlink)
-            return self.run([*compose_command(), *arguments], variables, quiet=quiet)
+            yield cleanup.enter_context(self._running([*compose_command(), *arguments], variables, quiet=quiet))
 
     def run(self, command: list[str], variables: dict[str, str], *, quiet: bool = False) -> bytes:
         """Run one of Docker's commands against the project's engine. Return its output: if ``quiet``, only stdout."""
+        with self._running(command, variables, quiet=quiet) as running:
+            running.wait()
+        return running.output
+
+    def _running(self, words: list[str], variables: dict[str, str], *, quiet: bool) -> contextlib.closing[Command]:
         environment = os.environ | variables | {"DOCKER_HOST": self.endpoint}
         environment.pop("DOCKER_CONTEXT", None)
-        stderr = subprocess.PIPE if quiet else subprocess.STDOUT
-        streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": stderr}
-        with subprocess.Popen(command, cwd=self.directory, env=environment, **streams) as process:
-            try:
-                output, errors = process.communicate()
-            except BaseException:
-                process.terminate()  # unlike SIGKILL, this reaches the plugin that the docker command has started
-                raise
-        if process.returncode:
-            lines = (errors or output).decode(errors="replace").splitlines()[-_ERROR_LINES:]
-            raise ClusterError("\n".join([f"{' '.join(command)} failed in {self.directory}:", *lines]))
-        return bytes(output)
+        return contextlib.closing(Command(words, self.directory, environment, quiet=quiet))

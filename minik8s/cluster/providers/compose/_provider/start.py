@@ -1,6 +1,7 @@
 """Starts a Compose cluster's containers."""
 
 import contextlib
+from collections.abc import Callable
 from functools import partial
 
 from minik8s.cluster import ClusterError
@@ -9,6 +10,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import _files, provision
 from minik8s.cluster.providers.compose._project import variables_of
 from minik8s.cluster.providers.compose._provider.faults import ComposeFaults
+from minik8s.cluster.providers.compose._provider.stages import ComposeUp
 from minik8s.cluster.providers.interface import DOWN, Action, Launch, Startup
 from minik8s.cluster.state import inventory
 from minik8s.componentbase import wait
@@ -24,7 +26,9 @@ class ComposeStart(ComposeFaults):
             self.project.require_compose()
 
     def launch(self, startup: Startup, *, is_running: bool) -> Launch:
-        """One command of Compose makes the network, and starts the service ``pki`` before the others."""
+        if self.is_clone:  # its user chooses which services it has
+            resume = Action("processes", "start the stopped containers", self.start_containers)
+            return Launch([], self._node_actions(startup) or [resume])
         progress = startup.progress
         states: dict[str, str] = {}
 
@@ -45,30 +49,56 @@ class ComposeStart(ComposeFaults):
             choose_ports = partial(provision.choose_ports, startup.options, self.home, self.spec)
             prepare.append(Action("addresses", "choose the published ports", choose_ports))
             prepare.append(Action("image", "build the image, unless it exists", partial(self.install, progress)))
-        description = "have Compose create the network, issue the certificates and start the missing containers"
-        start = partial(self._start_services, startup, states, was_running=is_running)
-        return Launch(prepare, [Action("processes", description, start)])
+        stages = self._compose_actions(startup, states, was_running=is_running)
+        return Launch(prepare, [*self._node_actions(startup), *stages])
 
-    def _start_services(self, startup: Startup, states: dict[str, str], *, was_running: bool) -> None:
+    def _node_actions(self, startup: Startup) -> list[Action]:
+        """Return the action that adds the missing nodes, if there are any."""
+        missing = (startup.options.nodes or 0) - len(self.spec.node_names)
+
+        def add_nodes() -> None:
+            while len(self.spec.node_names) < (startup.options.nodes or 0):  # an undo repeats the launch
+                self._add_node(startup.progress)
+
+        return [Action("nodes", "add the services of the missing nodes", add_nodes)] if missing > 0 else []
+
+    def _compose_actions(self, startup: Startup, states: dict[str, str], *, was_running: bool) -> list[Action]:
+        """Return the stages of ``docker compose up``. ``states`` will have the components' from before it."""
         progress = startup.progress
-        if self.is_clone and not startup.options.nodes:  # an interrupted `node add` is repeated
-            self.start_containers()
-        while len(self.spec.node_names) < (startup.options.nodes or 0):
-            self._add_node(progress)
-        if self.is_clone:  # the user starts its other services
-            return
-        inventory.record_location(self.home)
-        progress.update("starting the containers")
-        try:
-            self.project.compose("up", "--detach", *(["--no-recreate"] if was_running else []))
-        finally:
+        command = ComposeUp(self.project, *(["--no-recreate"] if was_running else []))
+
+        def end_command() -> None:
+            command.close()
             startup.launched = bool(self.logged())
-        self._await_ready(startup)
-        provision.write_kubeconfig(self.project, self.home)
-        progress.done(f"the API server answers at {self.spec.api_url()}")
-        count = len(self.spec.node_names)
-        progress.done("node is Ready" if count == 1 else f"{count} nodes are Ready")
-        startup.changed = self.states() != states
+
+        def run_stage(status: str, stage: Callable[[], None]) -> None:
+            try:
+                progress.update(status)
+                stage()
+            except BaseException:
+                end_command()  # before the error is explained, for which the containers' logs count
+                raise
+
+        def create() -> None:
+            inventory.record_location(self.home)
+            run_stage("creating the network and the containers", command.create)
+
+        def start() -> None:
+            run_stage("starting the containers", command.start)
+            end_command()
+            self._await_ready(startup)
+            provision.write_kubeconfig(self.project, self.home)
+            progress.done(f"the API server answers at {self.spec.api_url()}")
+            count = len(self.spec.node_names)
+            progress.done("node is Ready" if count == 1 else f"{count} nodes are Ready")
+            startup.changed = self.states() != states
+
+        issue = partial(run_stage, "issuing the certificates", command.issue_certificates)
+        return [
+            Action("network", "have Compose create the missing network, volumes and containers", create, command.close),
+            Action("certificates", "have the service pki issue the missing certificates and kubeconfigs", issue),
+            Action("processes", "start the stopped containers, and wait for their health checks", start),
+        ]
 
     def _await_ready(self, startup: Startup) -> None:
         """Wait for the health checks. Compose's ``--wait`` would give up at once on one that failed before a repair."""
