@@ -1,6 +1,7 @@
 """Restores a backup into a project's volumes: from outside, and then in the :mod:`.toolbox` that has them."""
 
 import os
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,13 @@ from minik8s.componentbase.host import programs
 
 #: Set when the command was given in the container of the service admin, which must outlive it.
 _KEEP_ADMIN = "MK8S_KEEP_ADMIN"
+_OTHER_VERSION = 3
+#: Exits with that code unless its argument is the image's version.
+_COMPARE_VERSION = f"""
+import sys
+from importlib.metadata import version
+sys.exit(0 if version("minik8s") == sys.argv[1] else {_OTHER_VERSION})
+"""
 _SECOND_CLONE = "a second clone ('Two clusters' in docs/user/compose.md)"
 
 
@@ -92,7 +100,13 @@ class ProjectRestore(Restore):
         self._require_fit(spec)
         # The cluster may still run an earlier release, whose restore may not know this file.
         image = self._provider.current_image(self._progress)
-        return toolbox.run(self._project, spec, command, source=self._file, image=image) == 0
+        if toolbox.run(self._project, spec, command, source=self._file, image=image) == 0:
+            return True
+        may_be_stale = not image and not self._project.is_inside  # a clone's image is built by its user
+        comparison = ["python", "-c", _COMPARE_VERSION, version("minik8s")]
+        if may_be_stale and toolbox.run(self._project, spec, comparison) == _OTHER_VERSION:
+            self._progress.note("the cluster runs another version: run docker compose up --build --wait, and try again")
+        return False
 
     def _require_fit(self, spec: Spec) -> None:
         """Raise ClusterError unless the cluster of ``spec`` has the saved nodes and Service range."""

@@ -1,14 +1,19 @@
 """The operations treat a clone's cluster like any other, and touch no file that is not its own."""
 
+import subprocess
+import sys
+from importlib.metadata import version
 from unittest.mock import MagicMock, Mock
 
 import pytest
 
+from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health.startwatch import StartWatch
 from minik8s.cluster.operations.lifecycle import down, restarting, restored, up
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import toolbox
 from minik8s.cluster.providers.compose._project import OVERRIDE, Project
+from minik8s.cluster.providers.compose.restore import ProjectRestore
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
@@ -98,3 +103,24 @@ def test_the_record_of_a_restore_stays_in_its_volume(home, monkeypatch):
     restored.record_from_volume(home, progress := Mock())
     run.assert_not_called()
     assert "not verified" in progress.note.call_args.args[0]
+
+
+@pytest.mark.parametrize("is_stale", [False, True])
+def test_a_failed_restore_advises_a_rebuild_only_if_the_image_has_another_version(
+    home, tmp_path, monkeypatch, is_stale
+):
+    installed = tmp_path / "image" / "minik8s-0.dist-info"
+    installed.mkdir(parents=True)
+    (installed / "METADATA").write_text(f"Name: minik8s\nVersion: {'0.5.0' if is_stale else version('minik8s')}\n")
+
+    def run(project, spec, command, **options):
+        if command[0] != "python":
+            return 1
+        return subprocess.run([sys.executable, *command[1:]], cwd=installed.parent, check=False).returncode
+
+    monkeypatch.setattr(toolbox, "run", run)
+    shape = {"nodes": ["node-1", "node-2"], "etcd": 1, "apiservers": 1}
+    restore = ProjectRestore(tmp_path / "backup", shape, home, progress := Mock(), replace=True)
+    with pytest.raises(ClusterError, match="was not restored"):
+        restore.run()
+    assert ("docker compose up --build" in str(progress.note.call_args_list)) == is_stale
