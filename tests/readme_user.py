@@ -61,6 +61,7 @@ class User:
             user=self.name,
             group=self.name,
             extra_groups=[],
+            umask=0o002,  # that of a login on Debian 13 or Ubuntu; root's run has 022
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

@@ -5,6 +5,8 @@ import re
 import subprocess
 from fnmatch import fnmatchcase
 
+import pytest
+
 from tests.conftest import REPOSITORY
 
 #: The start of a command that they do not type -> why.
@@ -62,6 +64,7 @@ def _typed():
                     yield from _strings(node)
 
 
+@pytest.mark.binary("git")
 def test_docker_commands_that_users_read_are_tested_as_written():
     """A test may append arguments, such as ``--wait``."""
     typed = _commands(_typed())

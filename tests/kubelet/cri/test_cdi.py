@@ -23,6 +23,7 @@ def folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Path, Path
 
 def write(path: Path, *devices: Object, **spec: Any) -> None:
     path.write_text(json.dumps({"cdiVersion": "0.6.0", "kind": "x.org/lamp", "devices": devices, **spec}))
+    path.chmod(0o644)
 
 
 def device(name: str, **edits: Any) -> Object:
@@ -54,6 +55,7 @@ def test_cdi_spec_adds_devices_mounts_env_and_groups(folders: tuple[Path, Path])
     )
     write(etc / "b.json", device("one", env=["A=hidden by the other folder"]))
     (etc / "c.yaml").write_text("cdiVersion: 0.5.0\nkind: x.org/lamp\ndevices: [{name: three, containerEdits: {}}]\n")
+    (etc / "c.yaml").chmod(0o644)
     found = injected("one", "two", "three")
     assert found.envs == [("B", "1"), ("A", "2"), ("C", "a=b")]
     assert found.devices == [Device("/dev/lamp", "/dev/null", "rw")]
@@ -87,6 +89,7 @@ def test_world_writable_or_duplicate_cdi_specs_are_ignored(folders: tuple[Path, 
     write(run / "b.json", device("two"))
     write(etc / "b.json", device("two"))
     (run / "c.json").write_text("[]")
+    (run / "c.json").chmod(0o644)
     os.mkfifo(run / "d.json")
     assert injected("one")
     assert "unresolvable" in refusal("two")
