@@ -72,7 +72,7 @@ def _start_in_readme(samples: tables.Samples, _versions: Versions, machine: str)
 _CONTROL_PLANE = ("kubectl", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy")
 _ID_MAPS = ("newuidmap", "newgidmap")
 
-#: By the name of the table and of its markers. The sizes keep the whole run within half an hour on two cores.
+#: By the name of the table and of its markers. The sizes keep the whole run within 45 minutes on two cores.
 BENCHMARKS = {
     "pods": Benchmark(
         "pods",
