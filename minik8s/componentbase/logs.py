@@ -60,16 +60,19 @@ class _Formatter(logging.Formatter):
 
 
 def log_unless_disconnected(loop: "asyncio.AbstractEventLoop", context: dict[str, Any]) -> None:
-    """Log an event loop's error, unless it only says that a TLS connection had already been closed.
+    """Log an event loop's error, unless it only says that an abandoned connection attempt has failed.
 
     If a connection attempt is cancelled as its handshake ends, uvloop closes the socket, still writes the last message
     of the handshake, and reports the failure with a traceback. If the peer closes its end just as an attempt is
-    cancelled, uvloop leaves the error in the handshake's future, and reports that nobody has retrieved it.
+    cancelled, uvloop leaves the error in the handshake's future, and reports that nobody has retrieved it. It does
+    the same if the attempt is cancelled while it resolves a name, and that then fails.
     """
+    from socket import gaierror  # a short command imports this module, and may need no socket
+
     error = context.get("exception")
     wrote_to_closed_socket = isinstance(error, RuntimeError) and str(error).endswith("the handler is closed")
     is_plain_future = "future" in context and not hasattr(context["future"], "get_coro")  # a task has that method
-    is_unawaited_disconnection = is_plain_future and isinstance(error, ConnectionError)
+    is_unawaited_disconnection = is_plain_future and isinstance(error, (ConnectionError, gaierror))
     if not (is_unawaited_disconnection or (wrote_to_closed_socket and "transport" in context)):
         loop.default_exception_handler(context)
 

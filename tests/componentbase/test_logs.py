@@ -1,6 +1,7 @@
 import asyncio
 import io
 import logging
+import socket
 from collections.abc import Iterator
 
 import pytest
@@ -53,9 +54,15 @@ def test_a_message_cannot_forge_a_line_or_fill_the_log(said: io.StringIO) -> Non
 
 @pytest.mark.parametrize(
     ("is_task", "error", "is_logged"),
-    [(False, ConnectionResetError(), False), (False, ValueError(), True), (True, ConnectionResetError(), True)],
+    [
+        (False, ConnectionResetError(), False),
+        (False, socket.gaierror(), False),
+        (False, OSError(), True),
+        (True, ConnectionResetError(), True),
+        (True, socket.gaierror(), True),
+    ],
 )
-async def test_only_the_reset_of_an_abandoned_handshake_is_not_logged(is_task, error, is_logged, caplog) -> None:
+async def test_only_the_failure_of_an_abandoned_attempt_is_not_logged(is_task, error, is_logged, caplog) -> None:
     loop = asyncio.get_running_loop()
     future = asyncio.current_task() if is_task else loop.create_future()
     logs.log_unless_disconnected(loop, {"message": "never retrieved", "exception": error, "future": future})
