@@ -73,6 +73,7 @@ class NativeRuntime:
             node.network = network(Path(node.state_dir) / "network", self._cni)
         node.boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
         node.records.load()
+        self._remove_orphaned_cgroups()
         node.spawner.start()
         for record in node.records.containers.values():
             await self._containers.adopt(record)
@@ -98,6 +99,15 @@ class NativeRuntime:
         if mode.mode == "user" and not netns.can_configure():
             notes.insert(0, "not root: pods share the host's network")
         mode.note = "; ".join(filter(None, notes))
+
+    def _remove_orphaned_cgroups(self) -> None:
+        """Remove the empty pod cgroups that no sandbox records. A kubelet that dies while it creates one leaves them."""
+        cgroups = self._node.cgroups
+        recorded = {sandbox.cgroup for sandbox in self._node.records.sandboxes.values()}
+        found = {path.name for directory in cgroups.directories("") for path in Path(directory).glob("pod*")}
+        for name in sorted(found - recorded):
+            if not cgroups.processes(name):
+                self._node.remove_cgroup(name)
 
     async def close(self) -> None:
         self._containers.close()

@@ -15,7 +15,7 @@ from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.native.places import state_directory
 from minik8s.kubelet.cri.native.purge import marked_processes
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
-from minik8s.kubelet.criapi import ContainerState, SandboxState
+from minik8s.kubelet.criapi import ContainerState, LinuxResources, SandboxState
 from tests.kubelet.cri.conftest import SECONDS, Node
 
 pytestmark = pytest.mark.root
@@ -159,6 +159,15 @@ async def test_incomplete_records_are_removed_at_startup(native: Node) -> None:
     await next_kubelet(native)
     assert await native.runtime.list_containers() == []
     assert not Path(native.root_dir, "native", "containers", "torn").exists()
+
+
+async def test_a_pod_cgroup_without_a_sandbox_is_removed_at_startup(native: Node) -> None:
+    cgroups = native.runtime._node.cgroups
+    recorded = cgroups.directories(native.runtime.sandbox_record(await native.sandbox()).cgroup)
+    orphaned = cgroups.create("pod-of-a-killed-kubelet", LinuxResources())
+    await next_kubelet(native)
+    assert [os.path.exists(directory) for directory in orphaned] == [False] * len(orphaned)
+    assert {os.path.exists(directory) for directory in recorded} == {True}
 
 
 async def test_purge_command_cleans_up_a_running_node(native: Node) -> None:
