@@ -1,6 +1,7 @@
 """Runs the iptables or ip6tables commands in this process's network namespace. Upstream: ``pkg/util/iptables``.
 
 All rules are written by one ``iptables-restore --noflush``, which is atomic and leaves foreign chains alone.
+Without the machine's root, long input takes several, and each chain changes atomically.
 """
 
 import contextlib
@@ -9,6 +10,7 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
+from minik8s.componentbase.linux import xtables
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy import chains, metrics
 from minik8s.proxy.program import Program, ProgramError
@@ -61,6 +63,8 @@ JUMPS = (
     Jump("nat", "POSTROUTING", chains.POSTROUTING, "kubernetes postrouting rules"),
 )
 _TABLES = ("filter", "nat")
+#: A staging chain that a crash has left then counts as a stale port's or pod's, and is deleted like one.
+_STAGING_PREFIXES = {"filter": "KUBE-SVC-", "nat": "KUBE-SVC-", "mangle": "MK8S-POD-"}
 
 
 @dataclass(slots=True)
@@ -120,14 +124,15 @@ class Iptables(Program):
         return Tables.parse(await self._run(f"{self._program}-save"))
 
     async def restore(self, text: str) -> None:
-        """Apply ``iptables-restore`` input atomically, without flushing other chains. Raises IptablesError."""
+        """Apply ``iptables-restore`` input, without flushing other chains. Raises IptablesError."""
         try:
             with tracehooks.span("iptables-restore", "", __name__, "client") as span:
                 if span is not None:
                     rules = [line for line in text.splitlines() if line.startswith("-A ")]
                     span.summary = f"{len(rules)} rules"
                     span.attributes["rules"] = rules
-                await self._run(f"{self._program}-restore", *_WAIT, "--noflush", stdin=text)
+                for transaction in xtables.transactions(text, _STAGING_PREFIXES):
+                    await self._run(f"{self._program}-restore", *_WAIT, "--noflush", stdin=transaction)
         except IptablesError:
             metrics.restore_failures.inc()
             raise

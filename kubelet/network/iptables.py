@@ -46,9 +46,10 @@ async def replace_chain(table: str, chain: str, rules: list[str], version: int =
     """Make ``rules`` (without ``-A CHAIN``) the content of the chain, which is made when missing."""
     lines = [f"*{table}", f":{chain} - [0:0]", *(f"-A {chain} {rule}" for rule in rules), "COMMIT", ""]
     command = [f"{_program(version)}-restore", "--noflush", "-w", "5"]
-    result = await programs.run_async(command, stdin="\n".join(lines).encode())
-    if result.code:
-        raise IptablesError(f"{command[0]} for {chain}: {result.errors}")
+    for transaction in xtables.transactions("\n".join(lines), {table: "MK8S-STAGE-"}):
+        result = await programs.run_async(command, stdin=transaction.encode())
+        if result.code:
+            raise IptablesError(f"{command[0]} for {chain}: {result.errors}")
 
 
 async def ensure_rule(table: str, chain: str, *rule: str, version: int = 4) -> None:

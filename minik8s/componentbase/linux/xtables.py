@@ -1,15 +1,17 @@
-"""Finds out whether iptables works, by adding rules in a throw-away network namespace.
+"""Finds out whether iptables works, and how much it takes at once.
 
 That the program is installed proves little: each match and target is a kernel module, which may be in another package.
+So rules are added in a throw-away network namespace.
 """
 
 import os
 import shutil
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
 from minik8s.componentbase.host import programs, system
-from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.linux import _transactions, syscalls
 from minik8s.componentbase.linux.privileges import has_root
 
 #: Uses each extension without which the host, the kubelet or the proxy can write no rules at all.
@@ -38,6 +40,15 @@ def error(version: int = 4) -> str:
         return f"{name} is missing (Debian package iptables)"
     refusal = _refusal(program)
     return f"{name} cannot add rules ({refusal})" if refusal else ""
+
+
+def transactions(text: str, staging_prefixes: Mapping[str, str]) -> list[str]:
+    """Return the ``iptables-restore --noflush`` inputs with which this process can apply ``text``, in order.
+
+    Only long input is split, and not for the machine's root. ``staging_prefixes`` begins the name of a temporary chain
+    in each table, with at most 12 characters. A caller that dies halfway may leave such a chain.
+    """
+    return _transactions.split(text, _transactions.line_limit(), staging_prefixes)
 
 
 @cache

@@ -1,0 +1,63 @@
+"""In a user namespace, iptables-nft cannot send more than a socket's default buffer at once."""
+
+import subprocess
+import sys
+
+import pytest
+
+from minik8s.componentbase.linux import _transactions
+from minik8s.proxy.iptables import Iptables
+from minik8s.proxy.policies import ruleset
+from minik8s.proxy.policies.selection import PodIsolation
+from minik8s.proxy.rules import Settings
+from minik8s.proxy.syncer import IptablesProxier
+from minik8s.proxy.tracker import ChangeTracker
+from tests.proxy.objects import endpoint_slice, service
+
+pytestmark = [pytest.mark.root, pytest.mark.binary("iptables-restore")]
+
+HOLDER = "from minik8s.componentbase.linux._transactions import line_limit; print(line_limit(), flush=True); input()"
+
+
+@pytest.fixture
+def tables(monkeypatch):
+    """Run iptables in a user namespace, with the limit that a process there finds."""
+    command = ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-c", HOLDER]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
+        limit = int(holder.stdout.readline())
+        monkeypatch.setattr(_transactions, "line_limit", lambda: limit)
+        yield Iptables(("nsenter", f"--target={holder.pid}", "--user", "--net", "--preserve-credentials"))
+        holder.communicate("\n")
+
+
+async def test_hundreds_of_services_are_written_changed_and_removed(tables):
+    tracker = ChangeTracker("node")
+    proxier = IptablesProxier(tracker, Settings(cluster_cidr="10.244.0.0/16"), tables=tables)
+    services = [service(f"s{n}", f"10.96.0.{n}", sessionAffinity="ClientIP") for n in range(1, 251)]
+    for each in services:
+        tracker.service_changed(each)
+        tracker.slice_changed(endpoint_slice(each["metadata"]["name"], {"": 8080}, ["10.244.0.2"]))
+
+    async def written():
+        saved = await tables.save()
+        rules = [rule for rule in saved.rules["nat"] if rule.startswith("-A KUBE-SERVICES ")]
+        assert rules[-1].endswith("-j KUBE-NODEPORTS")
+        return len(rules) - 1, len(saved.port_chains())
+
+    await proxier.sync()
+    assert await written() == (250, 500)
+    for each in services[:20]:
+        tracker.service_deleted(each)
+    await proxier.sync()
+    assert await written() == (230, 460)
+    await tables.clean_up()
+    assert not any(name.startswith("KUBE-") for names in (await tables.save()).chains.values() for name in names)
+
+
+async def test_a_policy_with_hundreds_of_peers_is_written(tables):
+    peers = tuple((address, address) for address in range(0x0A000000, 0x0A000000 + 3000, 2))
+    wanted = ruleset.chains({"10.244.0.2": PodIsolation(({("tcp", ((80, 80),)): peers},), None)})
+    await tables.restore(ruleset.restore_input(wanted, (), whole=True, jump=True))
+    saved = await tables.save()
+    assert {name for name in saved.chains["mangle"] if name.startswith("MK8S-")} == set(wanted)
+    assert sum(rule.startswith(f"-A {ruleset.POLICY_PREFIX}") for rule in saved.rules["mangle"]) == len(peers)
