@@ -1,6 +1,12 @@
 """Kills each control-plane process and a hollow kubelet during churn, and looks for anything lost or doubled.
 
-It is the ``--kill`` part of :mod:`benchmarks.scale`; the test suite runs it at 200 nodes.
+It is the ``--kill`` part of :mod:`benchmarks.scale`; the test suite runs it at 200 nodes. It deletes ten pods a second,
+and meanwhile sends SIGKILL to the store, the API server, the scheduler, the controllers and a hollow kubelet in turn.
+It then checks that:
+
+- every acknowledged write is stored, and a resuming watch saw it once;
+- each workload has exactly its pods, no other pod moved or restarted, and no address is used twice;
+- no node became NotReady, and no other process restarted.
 """
 
 import asyncio
