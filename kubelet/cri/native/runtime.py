@@ -101,7 +101,7 @@ class NativeRuntime:
         mode.note = "; ".join(filter(None, notes))
 
     def _remove_orphaned_cgroups(self) -> None:
-        """Remove the empty pod cgroups that no sandbox records. A kubelet that dies while it creates one leaves them."""
+        """Remove the empty pod cgroups that no sandbox records, which a killed kubelet may have left."""
         cgroups = self._node.cgroups
         recorded = {sandbox.cgroup for sandbox in self._node.records.sandboxes.values()}
         found = {path.name for directory in cgroups.directories("") for path in Path(directory).glob("pod*")}
