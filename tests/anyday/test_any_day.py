@@ -46,7 +46,6 @@ def test_clock_dependent_tests_pass_on_another_day(day: str) -> None:
     moment, zone = DAYS[day]
     # Go programs see the real date, so they and our components would reject each other's certificates.
     chosen = [*CHOSEN, "-q", "-m", "not binary and not docker and not cluster"]
-    ran = subprocess.run(
-        command(moment, *chosen), env=environment(zone), cwd=REPOSITORY, capture_output=True, text=True
-    )
-    assert ran.returncode == 0, ran.stdout + ran.stderr
+    # pytest captures the output, and so shows it after a timeout too.
+    ran = subprocess.run(command(moment, *chosen), env=environment(zone), cwd=REPOSITORY)
+    assert ran.returncode == 0
