@@ -64,6 +64,7 @@ JUMPS = (
 )
 _TABLES = ("filter", "nat")
 #: A staging chain that a crash has left then counts as a stale port's or pod's, and is deleted like one.
+#: In ``filter``, which has no such chains, it stays until the clean-up.
 _STAGING_PREFIXES = {"filter": "KUBE-SVC-", "nat": "KUBE-SVC-", "mangle": "MK8S-POD-"}
 
 

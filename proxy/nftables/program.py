@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+from typing import Any
 
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy.nftables import names
@@ -14,6 +15,7 @@ from minik8s.proxy.program import Program, ProgramError
 _MIN_NFT_VERSION = (1, 0, 1)
 #: A host with an older kernel may have such an old ``nft``, which our rules would break.
 _MIN_KERNEL_VERSION = (5, 13)
+_PROTOCOLS = {6: "tcp", 17: "udp", 132: "sctp"}
 
 
 class NftablesError(ProgramError):
@@ -57,6 +59,12 @@ class Nftables(Program):
         """Return the names of the table's chains and sets."""
         return await self._list("chain"), await self._list("set")
 
+    async def keys(self, kind: str, name: str) -> list[str]:
+        """Return the keys of the table's ``set`` or ``map`` of that name, such as ``10.96.0.1 . tcp . 443``."""
+        output = await self._run("nft", "--json", "--numeric", "list", kind, self._family, names.TABLE, name)
+        [listed] = [entry[kind] for entry in json.loads(output)["nftables"] if kind in entry]
+        return [_parse_key(element[0] if kind == "map" else element) for element in listed.get("elem", ())]
+
     async def _list(self, kind: str) -> set[str]:
         output = json.loads(await self._run("nft", "--json", "--terse", "list", f"{kind}s", self._family))
         listed = [entry[kind] for entry in output["nftables"] if kind in entry]
@@ -80,6 +88,15 @@ class Nftables(Program):
         """
         table = f"table {self._family} {names.TABLE}"
         await self.write(f"add {table}\ndelete {table}\n")
+
+
+def _parse_key(key: Any) -> str:
+    if isinstance(key, str):
+        return key
+    if "elem" in key:  # it has a comment
+        return _parse_key(key["elem"]["val"])
+    *addresses, protocol, port = key["concat"]
+    return " . ".join(map(str, [*addresses, _PROTOCOLS.get(protocol, protocol), port]))
 
 
 def _parse_version(version: str) -> tuple[int, ...]:

@@ -4,9 +4,10 @@ import logging
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.componentbase.linux import xtables
 from minik8s.componentbase.world import current_world
 from minik8s.proxy.endpoint import Endpoint
-from minik8s.proxy.nftables import metrics, names
+from minik8s.proxy.nftables import _transactions, metrics, names
 from minik8s.proxy.nftables.part import Part, part
 from minik8s.proxy.nftables.program import Nftables, NftablesError
 from minik8s.proxy.nftables.table import Table, changes, removal, whole
@@ -33,6 +34,7 @@ class NftablesProxier(BaseProxier[Part]):
         self._is_first_write = True
         self._stale: dict[str, float] = {}
         self._service_cidrs: tuple[str, ...] = ()
+        self._line_limit = xtables.line_limit()
 
     def set_service_cidrs(self, networks: tuple[str, ...]) -> None:
         """Set the Service CIDRs, and trigger a full sync if they changed."""
@@ -54,8 +56,7 @@ class NftablesProxier(BaseProxier[Part]):
                 obsolete = await self._write_all(wanted, anew=before is None and not self._is_first_write)
             else:
                 obsolete = before.chains.keys() - wanted.chains.keys()
-                if text := changes(before, wanted, self._settings.family):
-                    await self._nft.write(text)
+                await self._write_changes(before, wanted)
         except NftablesError:
             metrics.sync_failures.inc()
             raise
@@ -79,9 +80,22 @@ class NftablesProxier(BaseProxier[Part]):
             stale_affinity=sorted(affinity - wanted.affinity),
             anew=anew,
         )
-        await self._nft.write(text)
+        if self._line_limit is None or _transactions.size(text) <= self._line_limit:
+            await self._nft.write(text)
+        else:
+            await self._nft.write(_transactions.frame_input(self._settings, self._service_cidrs, chains, anew=anew))
+            keys = {name: await self._nft.keys(kind, name) for name, kind in _transactions.SHARED.items()}
+            await self._write_changes(_transactions.found(keys, chains, affinity, wanted), wanted)
         self._stale.clear()
         return {name for name in chains if names.is_ports(name)} - wanted.chains.keys()
+
+    async def _write_changes(self, before: Table, wanted: Table) -> None:
+        text = changes(before, wanted, self._settings.family)
+        if self._line_limit is not None and _transactions.size(text) > self._line_limit:
+            for transaction in _transactions.split(before, wanted, self._settings.family, self._line_limit):
+                await self._nft.write(transaction)
+        elif text:
+            await self._nft.write(text)
 
     async def _remove_stale(self, obsolete: set[str], wanted: Table) -> None:
         """Note the chains that have just become obsolete, and delete those that have been so for long enough."""
@@ -93,8 +107,10 @@ class NftablesProxier(BaseProxier[Part]):
             return
         for name in old:
             del self._stale[name]
+        count = self._line_limit or len(old)
         try:
-            await self._nft.write(removal(old, self._settings.family))
+            for start in range(0, len(old), count):
+                await self._nft.write(removal(old[start : start + count], self._settings.family))
         except NftablesError as error:
             log.warning("cannot delete %d empty chains: %s", len(old), error)
             metrics.cleanup_failures.inc()

@@ -1,4 +1,4 @@
-"""In a user namespace, iptables-nft cannot send more than a socket's default buffer at once."""
+"""In a user namespace, iptables-nft and nft cannot send more than a socket's default buffer at once."""
 
 import subprocess
 import sys
@@ -7,6 +7,8 @@ import pytest
 
 from minik8s.componentbase.linux import _transactions
 from minik8s.proxy.iptables import Iptables
+from minik8s.proxy.nftables.program import Nftables
+from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.policies import ruleset
 from minik8s.proxy.policies.selection import PodIsolation
 from minik8s.proxy.rules import Settings
@@ -20,14 +22,19 @@ HOLDER = "from minik8s.componentbase.linux._transactions import line_limit; prin
 
 
 @pytest.fixture
-def tables(monkeypatch):
-    """Run iptables in a user namespace, with the limit that a process there finds."""
+def prefix(monkeypatch):
+    """Enters a user namespace, whose limit on transactions then applies to this process too."""
     command = ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-c", HOLDER]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
         limit = int(holder.stdout.readline())
         monkeypatch.setattr(_transactions, "line_limit", lambda: limit)
-        yield Iptables(("nsenter", f"--target={holder.pid}", "--user", "--net", "--preserve-credentials"))
+        yield "nsenter", f"--target={holder.pid}", "--user", "--net", "--preserve-credentials"
         holder.communicate("\n")
+
+
+@pytest.fixture
+def tables(prefix):
+    return Iptables(prefix)
 
 
 async def test_hundreds_of_services_are_written_changed_and_removed(tables):
@@ -61,3 +68,25 @@ async def test_a_policy_with_hundreds_of_peers_is_written(tables):
     saved = await tables.save()
     assert {name for name in saved.chains["mangle"] if name.startswith("MK8S-")} == set(wanted)
     assert sum(rule.startswith(f"-A {ruleset.POLICY_PREFIX}") for rule in saved.rules["mangle"]) == len(peers)
+
+
+@pytest.mark.binary("nft")
+async def test_nftables_writes_and_removes_hundreds_of_services(prefix, monkeypatch):
+    monkeypatch.setattr("minik8s.proxy.nftables.syncer._STALE_CHAIN_SECONDS", 0.0)
+    nft = Nftables(prefix)
+    tracker = ChangeTracker("node")
+    proxier = NftablesProxier(tracker, Settings(cluster_cidr="10.244.0.0/16"), tables=nft)
+    services = [service(f"s{n}", f"10.96.0.{n}", sessionAffinity="ClientIP") for n in range(1, 251)]
+    for each in services:
+        tracker.service_changed(each)
+        tracker.slice_changed(endpoint_slice(each["metadata"]["name"], {"": 8080}, ["10.244.0.2"]))
+    await proxier.sync()
+    assert set(await nft.keys("map", "service-ips")) == {f"10.96.0.{n} . tcp . 80" for n in range(1, 251)}
+    for deleted in (services[2:], services[1:2]):  # the second sync deletes the chains that the first has emptied
+        for each in deleted:
+            tracker.service_deleted(each)
+        await proxier.sync()
+    assert await nft.keys("map", "service-ips") == ["10.96.0.1 . tcp . 80"]
+    chains, sets = await nft.present()
+    assert sum("/" in name for name in chains) == 4
+    assert sum("/" in name for name in sets) == 1

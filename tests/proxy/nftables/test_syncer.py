@@ -42,10 +42,14 @@ def listed(node: Node) -> set[str]:
     return found
 
 
-async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(node: Node) -> None:
+@pytest.mark.parametrize("line_limit", [None, 1], ids=["atomic", "split"])
+async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(node: Node, line_limit: int | None) -> None:
     """Twenty times something happens to one of five Services that have addresses and pods in common."""
     dice = random.Random(3)
-    for _ in range(20):
+    syncer(node)._line_limit = line_limit
+    for turn in range(20):
+        if line_limit and turn % 5 == 4:
+            node.syncer.trigger_full()
         name = f"s{dice.randrange(5)}"
         if dice.random() < 0.2:
             node.tracker.service_deleted(service(name))
@@ -64,9 +68,31 @@ async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(node: Nod
         await node.syncer.sync()
     stepwise = listed(node)
     await node.nftables.clean_up()
+    syncer(node)._line_limit = None
     node.syncer.trigger_full()
     await node.syncer.sync()
     assert stepwise == listed(node)
+
+
+async def test_a_service_answers_between_the_transactions_of_a_split_full_sync(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await node.serve(A, B, ports=NODE_PORT, type="NodePort", sessionAffinity="ClientIP")
+    [chosen] = await node.spread("client", CLUSTER_IP, 80, calls=2)
+    write = node.nftables.write
+    answers = []
+
+    async def write_and_ask(text: str) -> None:
+        await write(text)
+        answers.append((await node.network.ask("client", CLUSTER_IP, 80))[0])
+        answers.append((await node.network.ask("client", NODE_IP, 30080))[0])
+
+    monkeypatch.setattr(node.nftables, "write", write_and_ask)
+    syncer(node)._line_limit = 1
+    node.syncer.trigger_full()
+    await node.syncer.sync()
+    assert len(answers) > 10
+    assert set(answers) == {chosen}
 
 
 async def test_unknown_service_port_is_rejected_and_unallocated_cluster_ip_is_dropped(node: Node) -> None:
