@@ -11,6 +11,7 @@ import ctypes
 import gc
 import sys
 import time
+from collections.abc import Callable
 
 _LIBC = ctypes.CDLL(None)
 _PERIOD_SECONDS = 60.0
@@ -23,12 +24,19 @@ _UNCHANGED_BLOCKS = 2000
 _MAX_SKIPPED_SECONDS = 600.0
 
 
-def start() -> None:
-    """Maintain the heap from the running event loop. Call once in a process."""
+def start() -> Callable[[], None]:
+    """Maintain the heap from the running event loop. Return a function that restores the collector's settings."""
+    thresholds = gc.get_threshold()
     gc.set_threshold(*_THRESHOLDS)
     collector = Collector()
     gc.callbacks.append(collector.observe)
     asyncio.get_running_loop().call_later(_PERIOD_SECONDS, _maintain, collector)
+
+    def restore() -> None:
+        gc.callbacks.remove(collector.observe)
+        gc.set_threshold(*thresholds)
+
+    return restore
 
 
 def _maintain(collector: "Collector") -> None:

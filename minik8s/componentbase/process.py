@@ -30,11 +30,13 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
     if not system.LINUX:
         system.raise_open_file_limit()
 
+    cleanup = contextlib.ExitStack()
+
     async def supervised() -> int:
         task = asyncio.ensure_future(work)
         loop = asyncio.get_running_loop()
         loop.set_exception_handler(logs.log_unless_disconnected)
-        heap.start()  # tunes the garbage collector for a long-running process
+        cleanup.callback(heap.start())  # tunes the garbage collector for a long-running process
         clocksteps.watch(loop)
         if clock.follow():  # the cluster's clock may be moved, and a signal then tells us
             loop.add_signal_handler(clock.MOVED, MACHINE.notify_clock_jump)
@@ -46,7 +48,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
 
     previous_handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
-        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        with cleanup, asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             return runner.run(supervised())
     except OSError as error:
         log.error("%s", exitcause.describe(error))

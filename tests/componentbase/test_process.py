@@ -1,4 +1,5 @@
 import asyncio
+import gc
 import os
 import select
 import signal
@@ -30,6 +31,13 @@ def test_coroutine_result_becomes_the_exit_code() -> None:
         return 3
 
     assert run(work()) == 3
+
+
+def test_garbage_collector_is_restored_after_run() -> None:
+    """Without the loop's timer, nothing would unfreeze what a slow collection freezes later."""
+    before = (list(gc.callbacks), gc.get_threshold())
+    run(asyncio.sleep(0))
+    assert (gc.callbacks, gc.get_threshold()) == before
 
 
 def test_an_oserror_is_logged_as_one_line(caplog: pytest.LogCaptureFixture) -> None:
