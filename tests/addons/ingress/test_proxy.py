@@ -9,6 +9,7 @@ from minik8s.addons.ingress import downstream
 from minik8s.addons.ingress.actions import DirectResponse, RouteAction
 from minik8s.addons.ingress.downstream import ClientProtocol
 from tests.addons.ingress.proxying import Endpoint, Proxy, answer, endpoint, request_of, response
+from tests.ports import free_port
 from tests.waiting import eventually_async
 
 HEAD = b"Host: shop.example\r\n"
@@ -255,8 +256,7 @@ async def test_request_is_retried_when_an_endpoint_is_gone() -> None:
     async def dies(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await request_of(reader)
 
-    async with endpoint(Endpoint(page)) as gone:
-        pass
+    gone = ("127.0.0.1", free_port())
     async with endpoint(Endpoint(page)) as well, endpoint(dies) as dying, Proxy(gone, well, dying) as proxy:
         for number in range(12):
             assert b" 200 OK" in await proxy.get(f"/{number}")
@@ -271,8 +271,7 @@ async def test_request_is_retried_when_an_endpoint_is_gone() -> None:
 
 
 async def test_a_request_waits_a_moment_for_endpoints_that_are_being_replaced() -> None:
-    async with endpoint(Endpoint(page)) as gone:
-        pass
+    gone = ("127.0.0.1", free_port())
     async with endpoint(Endpoint(page)) as new, Proxy(gone) as proxy:
         asking = asyncio.create_task(proxy.get())
         await eventually_async(lambda: proxy.front.pool.failing)
