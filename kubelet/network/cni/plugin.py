@@ -56,9 +56,14 @@ def _run(program: Path, config: bytes, environment: dict[str, str]) -> tuple[int
         process = subprocess.Popen(
             [program], stdin=stdin, stdout=subprocess.PIPE, env=environment, start_new_session=True
         )
+    has_timed_out = threading.Event()
+
+    def time_out() -> None:
+        has_timed_out.set()
+        _kill(process)  # the whole process group, since a plugin's children hold the pipe too
+
     with process:
-        # Kill the whole process group, since a plugin's children hold the pipe too.
-        deadline = threading.Timer(_SECONDS, _kill, (process,))
+        deadline = threading.Timer(_SECONDS, time_out)
         deadline.start()
         try:
             assert process.stdout is not None
@@ -67,7 +72,7 @@ def _run(program: Path, config: bytes, environment: dict[str, str]) -> tuple[int
                 _kill(process)
                 raise OSError(errno.EMSGSIZE, f"its answer is longer than {_MAX_OUTPUT_BYTES} bytes")
             code = process.wait()
-            if not deadline.is_alive():
+            if has_timed_out.is_set():
                 raise OSError(errno.ETIMEDOUT, f"it did not end within {_SECONDS:g} s")
             return code, output
         finally:

@@ -1,6 +1,7 @@
 """Tests for the validation of CNI configurations and plugin output."""
 
 import json
+import threading
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,22 @@ def test_plugin_failure_invalid_output_or_hang_is_an_error(
     monkeypatch.setattr(plugin, "_SECONDS", 0.5 if "sleep" in script else 30)
     with pytest.raises(PluginError, match=words):
         program(tmp_path, script)
+
+
+def test_a_timeout_is_reported_while_the_timers_thread_still_runs(tmp_path, monkeypatch):
+    kill = plugin._kill
+    has_returned = threading.Event()
+
+    def kill_and_linger(process):
+        kill(process)
+        has_returned.wait(60)
+
+    monkeypatch.setattr(plugin, "_SECONDS", 0.01)
+    monkeypatch.setattr(plugin, "_kill", kill_and_linger)
+    with pytest.raises(PluginError) as raised:
+        program(tmp_path, "sleep 600")
+    has_returned.set()
+    assert "did not end within" in str(raised.value)
 
 
 def test_error_names_a_missing_cni_plugin(tmp_path: Path) -> None:
