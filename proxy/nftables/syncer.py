@@ -31,7 +31,7 @@ class NftablesProxier(BaseProxier[Part]):
         super().__init__(tracker, settings, **more)
         self._nft = tables or Nftables(family=settings.family)
         self._written: Table | None = None  # None: unknown, after a failed write
-        self._is_first_write = True
+        self._should_recreate = False
         self._stale: dict[str, float] = {}
         self._service_cidrs: tuple[str, ...] = ()
         self._line_limit = xtables.line_limit()
@@ -53,15 +53,16 @@ class NftablesProxier(BaseProxier[Part]):
         self._written = None
         try:
             if full or before is None:
-                obsolete = await self._write_all(wanted, anew=before is None and not self._is_first_write)
+                obsolete = await self._write_all(wanted, anew=self._should_recreate)
             else:
                 obsolete = before.chains.keys() - wanted.chains.keys()
                 await self._write_changes(before, wanted)
-        except NftablesError:
+        except NftablesError as error:
             metrics.sync_failures.inc()
+            # A new table would not take a long chain either, and a split sync would leave it without any Service.
+            self._should_recreate = "Message too long" not in str(error)
             raise
-        finally:
-            self._is_first_write = False
+        self._should_recreate = False
         self._written = wanted
         await self._remove_stale(obsolete, wanted)
         return ids

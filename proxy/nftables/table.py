@@ -1,4 +1,4 @@
-"""Renders all Service ports as the input of one atomic ``nft -f`` transaction, without I/O."""
+"""Renders all Service ports as the input of one ``nft -f`` transaction, which a plain user may have to split."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.componentbase.linux import _transactions
 from minik8s.proxy.iptables import Iptables
-from minik8s.proxy.nftables.program import Nftables
+from minik8s.proxy.nftables.program import Nftables, NftablesError
 from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.policies import ruleset
 from minik8s.proxy.policies.selection import PodIsolation
@@ -90,3 +90,29 @@ async def test_nftables_writes_and_removes_hundreds_of_services(prefix, monkeypa
     chains, sets = await nft.present()
     assert sum("/" in name for name in chains) == 4
     assert sum("/" in name for name in sets) == 1
+
+
+@pytest.mark.binary("nft")
+async def test_nftables_keeps_other_services_when_one_chain_is_too_long(prefix, monkeypatch):
+    nft = Nftables(prefix)
+    write = nft.write
+
+    async def write_unless_huge(text):
+        if "default/huge" in text:
+            raise NftablesError("netlink: Error: Could not process rule: Message too long")
+        await write(text)
+
+    monkeypatch.setattr(nft, "write", write_unless_huge)
+    monkeypatch.setattr(_transactions, "line_limit", lambda: 10)
+    tracker = ChangeTracker("node")
+    proxier = NftablesProxier(tracker, Settings(), tables=nft)
+    tracker.service_changed(service("web", "10.96.0.1"))
+    tracker.slice_changed(endpoint_slice("web", {"": 8080}, ["10.244.0.2"]))
+    await proxier.sync()
+    tracker.service_changed(service("huge", "10.96.0.2"))
+    tracker.slice_changed(endpoint_slice("huge", {"": 8080}, ["10.244.0.3"]))
+    for _ in range(2):
+        with pytest.raises(NftablesError):
+            await proxier.sync()
+        assert await nft.keys("map", "service-ips") == ["10.96.0.1 . tcp . 80"]
+        proxier.trigger_full()
