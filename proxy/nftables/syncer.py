@@ -20,6 +20,9 @@ log = logging.getLogger(__name__)
 
 #: How long an obsolete chain stays, emptied, before it is deleted; see :func:`.table.removal`.
 _STALE_CHAIN_SECONDS = 1.0
+#: Recreating the table ends session affinity, and a split sync serves no Service until it has refilled the table.
+#: So the first retry keeps it.
+_FAILURES_BEFORE_RECREATION = 2
 
 
 class NftablesProxier(BaseProxier[Part]):
@@ -31,7 +34,7 @@ class NftablesProxier(BaseProxier[Part]):
         super().__init__(tracker, settings, **more)
         self._nft = tables or Nftables(family=settings.family)
         self._written: Table | None = None  # None: unknown, after a failed write
-        self._should_recreate = False
+        self._failures = 0  # consecutive ones, which the table's contents may have caused
         self._stale: dict[str, float] = {}
         self._service_cidrs: tuple[str, ...] = ()
         self._line_limit = xtables.line_limit()
@@ -53,16 +56,16 @@ class NftablesProxier(BaseProxier[Part]):
         self._written = None
         try:
             if full or before is None:
-                obsolete = await self._write_all(wanted, anew=self._should_recreate)
+                obsolete = await self._write_all(wanted, anew=self._failures >= _FAILURES_BEFORE_RECREATION)
             else:
                 obsolete = before.chains.keys() - wanted.chains.keys()
                 await self._write_changes(before, wanted)
         except NftablesError as error:
             metrics.sync_failures.inc()
-            # A new table would not take a long chain either, and a split sync would leave it without any Service.
-            self._should_recreate = "Message too long" not in str(error)
+            is_too_long = "Message too long" in str(error)  # a new table would not take that chain either
+            self._failures = 0 if is_too_long else self._failures + 1
             raise
-        self._should_recreate = False
+        self._failures = 0
         self._written = wanted
         await self._remove_stale(obsolete, wanted)
         return ids
@@ -70,7 +73,7 @@ class NftablesProxier(BaseProxier[Part]):
     async def _write_all(self, wanted: Table, *, anew: bool) -> set[str]:
         """Write the whole table, and return the per-port chains that the kernel has but that are no longer wanted.
 
-        ``anew`` deletes the table first, in case its existing contents made the previous write fail.
+        ``anew`` deletes the table first, in case its existing contents made the previous writes fail.
         """
         chains, sets = (set(), set()) if anew else await self._nft.present()
         affinity = {name for name in sets if name.startswith(names.AFFINITY)}

@@ -111,7 +111,7 @@ async def test_nftables_keeps_other_services_when_one_chain_is_too_long(prefix, 
     await proxier.sync()
     tracker.service_changed(service("huge", "10.96.0.2"))
     tracker.slice_changed(endpoint_slice("huge", {"": 8080}, ["10.244.0.3"]))
-    for _ in range(2):
+    for _ in range(3):
         with pytest.raises(NftablesError):
             await proxier.sync()
         assert await nft.keys("map", "service-ips") == ["10.96.0.1 . tcp . 80"]

@@ -3,6 +3,7 @@
 import json
 import random
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -74,7 +75,7 @@ async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(node: Nod
     assert stepwise == listed(node)
 
 
-async def test_a_service_answers_between_the_transactions_of_a_split_full_sync(
+async def test_a_service_answers_throughout_the_split_full_sync_after_a_failed_write(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await node.serve(A, B, ports=NODE_PORT, type="NodePort", sessionAffinity="ClientIP")
@@ -87,6 +88,10 @@ async def test_a_service_answers_between_the_transactions_of_a_split_full_sync(
         answers.append((await node.network.ask("client", CLUSTER_IP, 80))[0])
         answers.append((await node.network.ask("client", NODE_IP, 30080))[0])
 
+    monkeypatch.setattr(node.nftables, "write", AsyncMock(side_effect=NftablesError("Cannot allocate memory")))
+    node.syncer.trigger_full()
+    with pytest.raises(NftablesError):
+        await node.syncer.sync()
     monkeypatch.setattr(node.nftables, "write", write_and_ask)
     syncer(node)._line_limit = 1
     node.syncer.trigger_full()
@@ -168,8 +173,9 @@ async def test_a_flushed_table_is_noticed_and_written_again(node: Node) -> None:
 async def test_table_is_recreated_when_it_cannot_be_updated(node: Node) -> None:
     """The table may belong to another program or to an older proxy."""
     node.run("nft", "add table ip kube-proxy; add set ip kube-proxy cluster-ips { type inet_service; }")
-    with pytest.raises(NftablesError, match="cluster-ips"):
-        await node.serve(A)
+    for _ in range(2):
+        with pytest.raises(NftablesError, match="cluster-ips"):
+            await node.serve(A)
     node.syncer.trigger_full()
     await node.syncer.sync()
     assert (await node.network.ask("node", CLUSTER_IP, 80))[0] == "pod-a"
