@@ -12,10 +12,11 @@ from graphlib import TopologicalSorter
 from ipaddress import ip_address
 
 from minik8s.proxy.nftables import names
+from minik8s.proxy.nftables._node_port_ips import node_port_ips
 from minik8s.proxy.nftables.family import FAMILIES
-from minik8s.proxy.nftables.frame import frame, networks
+from minik8s.proxy.nftables.frame import frame
 from minik8s.proxy.nftables.table import Table, changes
-from minik8s.proxy.rules import Settings, node_port_networks
+from minik8s.proxy.rules import Settings
 
 #: The sets and maps whose elements come from Services.
 SHARED = {name: "set" for name in names.SETS if name != names.NODE_PORT_IPS} | dict.fromkeys(names.MAPS, "map")
@@ -38,15 +39,13 @@ def size(text: str) -> int:
 
 def frame_input(settings: Settings, service_cidrs: Iterable[str], chains: Iterable[str], *, anew: bool) -> str:
     """Render the input that replaces the table's fixed part. ``chains`` are those that the kernel has."""
-    family = FAMILIES[settings.family]
-    table = f"{family.name} {names.TABLE}"
+    table = f"{FAMILIES[settings.family].name} {names.TABLE}"
     lines = [f"add table {table}"]
     lines += [f"delete table {table}"] if anew else []
     lines += [f"flush chain {table} {name}" for name in sorted(chains) if not names.is_ports(name)]
     lines += [f"table {table} {{", *frame(settings, service_cidrs), "}"]
     lines += [f"flush set {table} {names.NODE_PORT_IPS}"]
-    cidrs = node_port_networks(settings) if settings.node_port_addresses else [family.everywhere]
-    lines += [f"add element {table} {names.NODE_PORT_IPS} {{ {network} }}" for network in networks(cidrs)]
+    lines += [f"add element {table} {names.NODE_PORT_IPS} {{ {network} }}" for network in node_port_ips(settings)]
     return "\n".join([*lines, ""])
 
 

@@ -4,11 +4,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from minik8s.proxy.nftables import names
+from minik8s.proxy.nftables._node_port_ips import node_port_ips
 from minik8s.proxy.nftables.family import FAMILIES
-from minik8s.proxy.nftables.frame import frame, networks
+from minik8s.proxy.nftables.frame import frame
 from minik8s.proxy.nftables.names import TABLE
 from minik8s.proxy.nftables.part import Part
-from minik8s.proxy.rules import Settings, node_port_networks
+from minik8s.proxy.rules import Settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,13 +46,11 @@ def whole(
     Stale chains are left empty; see :func:`removal`.
     """
     table = _table(settings.family)
-    everywhere = FAMILIES[settings.family].everywhere
     lines = [f"add table {table}", f"delete table {table}" if anew else f"flush table {table}"]
     lines += [f"table {table} {{", *frame(settings, service_cidrs), *_content(wanted, settings.family), "}"]
     lines += [f"flush set {table} {name}" for name in names.SETS]
     lines += [f"flush map {table} {name}" for name in names.MAPS]
-    cidrs = node_port_networks(settings) if settings.node_port_addresses else [everywhere]
-    node_ports = {(names.NODE_PORT_IPS, network): "" for network in networks(cidrs)}
+    node_ports = {(names.NODE_PORT_IPS, network): "" for network in node_port_ips(settings)}
     lines += _elements("add", {**node_ports, **wanted.elements}, table)
     if not anew:
         lines += [f"delete set {table} {name}" for name in stale_affinity]
