@@ -393,8 +393,9 @@ def compile_load_generator(folder: Path) -> Path:
 def build_client(folder: Path) -> Path:
     """Build ``clientgo`` in a copy of its source, which keeps ``go.sum`` out of the checkout."""
     source = shutil.copytree(Path(__file__).with_name("clientgo"), folder / "clientgo")
+    environment = os.environ | {"CGO_ENABLED": "0"}  # conda-forge's go would call a C compiler that it does not install
     for command in (["go", "mod", "tidy"], ["go", "build", "-o", "clientgo"]):
-        if subprocess.run(command, cwd=source, check=False).returncode:
+        if subprocess.run(command, cwd=source, env=environment, check=False).returncode:
             raise SystemExit(f"`{' '.join(command)}` failed; pass a built clientgo with --client, or --no-client")
     return source / "clientgo"
 

@@ -1,5 +1,6 @@
 """Runs the published benchmarks, and writes their tables into docs/reference/performance.md and the README.
 
+    sudo apt install passt libssl-dev
     micromamba create -p /tmp/k8s -c conda-forge kubernetes-server kubernetes-client go
     sudo .venv/bin/python -m benchmarks.publish --real /tmp/k8s/bin [--trial] [--rounds N] [TABLE ...]
 
@@ -54,8 +55,11 @@ echo nobody:300000:65536 >/run/ids
 mount --bind /run/ids /etc/subuid
 mount --bind /run/ids /etc/subgid
 """
-#: Both ends of the link are in the namespace, so the route leads nowhere.
-_DEFAULT_ROUTE = """
+#: Both ends of the link are in the namespace, so the route leads nowhere. The TUN device gets the mode that udev gives
+#: it, in this mount namespace alone, because a machine without udev leaves it to root.
+_SET_UP_FOR_PASTA = """
+mknod -m 666 /run/tun c 10 200
+mount --bind /run/tun /dev/net/tun
 ip link add near up type veth peer name far
 ip link set far up
 ip address add 198.51.100.2/24 dev near
@@ -146,7 +150,7 @@ def _machine() -> str:
 
 def _run(benchmark: Benchmark, arguments: list[str], home: Path) -> int:
     """Run a benchmark in its namespaces, and return its exit code. If we are interrupted, let it clean up."""
-    script = _SET_UP + (_DEFAULT_ROUTE if benchmark.needs_default_route else "") + _RUN
+    script = _SET_UP + (_SET_UP_FOR_PASTA if benchmark.uses_pasta else "") + _RUN
     command = [*_NAMESPACES, "sh", "-ec", script, "sh"]
     if benchmark.as_plain_user:
         shutil.chown(home, "nobody")

@@ -37,7 +37,7 @@ class Benchmark:
     #: The options of ``publish`` that it takes too.
     passed_on: tuple[str, ...] = ()
     as_plain_user: bool = False
-    needs_default_route: bool = False
+    uses_pasta: bool = False
     #: Returns its block of the README, from the figures, the versions and a description of the machine.
     readme: Callable[[tables.Samples, Versions, str], str] | None = None
 
@@ -146,6 +146,6 @@ BENCHMARKS = {
         versions=("pasta",),
         peers=("pasta",),
         as_plain_user=True,
-        needs_default_route=True,
+        uses_pasta=True,
     ),
 }

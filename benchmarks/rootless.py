@@ -127,6 +127,8 @@ def main() -> None:
     options = parser.parse_args()
     if os.geteuid() == 0 or not shutil.which("pasta"):
         sys.exit("run this as a plain user, with pasta installed (sudo apt-get install passt)")
+    if not os.access("/dev/net/tun", os.R_OK | os.W_OK):  # pasta would hang
+        sys.exit("pasta needs /dev/net/tun, which you may not open; `benchmarks.publish network` provides one")
     machine_port, pasta_port = map(str, free_ports(2))
     rates = tables.new_samples()
     with (

@@ -1,7 +1,7 @@
 // Command clientgo measures an API server through client-go with its defaults, as an operator uses it: protobuf where
 // the server offers it, HTTP/2 where the server offers it, streaming lists, gzip, and every response decoded.
 //
-//	go mod tidy && go build
+//	go mod tidy && CGO_ENABLED=0 go build
 //	./clientgo -kubeconfig FILE -namespace NAME [-in-flight 32] [-seconds 2] [-pod FILE] [-pids 1,2] WORKLOAD
 //
 // It prints one line of JSON. benchmarks/api.py prepares the servers and runs it. Set DISABLE_HTTP2=1 or

@@ -1,12 +1,14 @@
-"""``benchmarks.publish`` writes each table between its own markers, and the pages have exactly those markers."""
+"""``benchmarks.publish`` writes each table between its own markers, and its documented setup suffices."""
 
+import os
 import re
 
 import pytest
 
-from benchmarks import tables
+from benchmarks import api, tables
 from benchmarks.published import BENCHMARKS, PAGE, README
 from minik8s.checkout import ROOT
+from minik8s.testrunner.prerequisites import SUITE
 
 FIRST = "<!-- measured: a -->\nold\n<!-- end: a -->\n"
 SECOND = "<!-- measured: ab -->\n<!-- end: ab -->\n"
@@ -53,3 +55,20 @@ def test_the_page_has_exactly_the_markers_that_the_command_writes(page):
     written = sorted(name for name, benchmark in BENCHMARKS.items() if page in benchmark.pages)
     assert sorted(tables.blocks(text)) == written
     assert len(re.findall("<!-- (?:measured|end):", text)) == 2 * len(written)
+
+
+def test_the_documented_steps_install_what_the_benchmarks_need():
+    needed = {program for benchmark in BENCHMARKS.values() for program in benchmark.programs}
+    missing = needed - {*SUITE, "newgidmap", "python3", "tar"}
+    packages = {"kubernetes-server" if name.startswith("kube") else {"pasta": "passt"}[name] for name in missing}
+    steps = (ROOT / PAGE).read_text().partition("## Renewing the tables")[2].split("```")[1]
+    assert {*packages, "libssl-dev", "go"} <= set(steps.split())
+
+
+def test_the_go_client_builds_without_a_c_compiler(tmp_path, monkeypatch):
+    go = tmp_path / "go"
+    go.write_text('#!/bin/sh\n[ "$1" != build ] || { [ "$CGO_ENABLED" = 0 ] && : >"$3"; }\n')
+    go.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setenv("CGO_ENABLED", "1")
+    assert api.build_client(tmp_path).exists()
