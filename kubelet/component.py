@@ -14,7 +14,6 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s._policies import gate
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase import liveness
@@ -30,6 +29,7 @@ from minik8s.kubelet._balancers import LoopbackBalancers, SandboxNetworks
 from minik8s.kubelet._containerized import desktop, rootdir
 from minik8s.kubelet._devices import DevicePlugins
 from minik8s.kubelet._freshnode import FreshNodePods
+from minik8s.kubelet._policywait import PolicyWait
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
@@ -320,6 +320,10 @@ class Kubelet:
             kubeconfig=self.options.network_credential,
         )
 
+    def _new_policy_wait(self) -> PolicyWait:
+        has_builtin_network = self._routes is not None and not self.options.cni_conf_dir
+        return PolicyWait(self.options.node_name, self.options.network_credential if has_builtin_network else "")
+
     def _new_pod_sync(self, runtime_name: str) -> tuple[PodDispatcher, Housekeeping, ShutdownServer]:
         """Build the parts that start, stop and clean up pods. Call after the runtime has reported its features."""
         runtime = self.runtime
@@ -357,7 +361,7 @@ class Kubelet:
             PodWorker,
             cache=cache,
             prerequisites=prerequisites,
-            wait_for_policies=partial(gate.wait, self.options.node_name),
+            wait_for_policies=self._new_policy_wait().wait,
             runner=runner,
             prober=self.prober,
             reporter=reporter,

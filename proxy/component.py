@@ -237,6 +237,9 @@ async def _start_dns(
 
 
 async def _enforce_policies(options: Options, client: Client, node: str) -> None:
+    if options.mode.is_in_userspace:
+        await policies.leave_unenforced(node)
+        return
     pod_cidr = by_family(options.cluster_cidr).get(4, "")
     await policies.enforce(
         client,
@@ -368,9 +371,9 @@ async def _run(options: Options) -> None:
         for server in servers:
             await server.start()
             started.append(server)
-        enforcing = [] if options.mode.is_in_userspace else [_enforce_policies(options, client, node)]
+        enforcing = _enforce_policies(options, client, node)
         checking = [check.run() for check in checks]
-        await first_failure(run_informers(), start_when_synced(), failures.run(), *checking, *enforcing)
+        await first_failure(run_informers(), start_when_synced(), failures.run(), *checking, enforcing)
     finally:
         with liveness.stopping():
             await asyncio.gather(*(server.stop() for server in started), *([dns.stop()] if dns else []))

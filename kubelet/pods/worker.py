@@ -64,8 +64,8 @@ class PodWorker:
 
     Call ``update(pod)`` with each new version, ``deleted()`` when it is gone from the API, and ``wake()`` for any
     other change. ``on_gone`` runs once the pod is fully cleaned up. With ``resync`` false, a pod that needs nothing
-    is not synced periodically and has no timer. ``wait_for_policies`` is :func:`minik8s._policies.gate.wait` for
-    this node.
+    is not synced periodically and has no timer. ``wait_for_policies`` is the node's
+    :meth:`minik8s.kubelet._policywait.PolicyWait.wait`.
     """
 
     def __init__(
@@ -80,7 +80,7 @@ class PodWorker:
         reporter: StatusReporter,
         resizer: Resizer,
         resync: bool = True,
-        wait_for_policies: Callable[[str, Sequence[str], Callable[[], bool]], Awaitable[None]] | None = None,
+        wait_for_policies: Callable[[v1.Pod, Sequence[str], Callable[[], bool]], Awaitable[None]] | None = None,
     ) -> None:
         self.pod = resizer.with_allocation(pod)
         self.uid = pod["metadata"]["uid"]
@@ -308,7 +308,7 @@ class PodWorker:
 
         ips = self._cache.pod(self.uid).ips
         if self._wait_for_policies is not None and ips and not spec.is_host_network(self.pod):
-            await self._wait_for_policies(f"{meta.namespace(self.pod)}/{meta.name(self.pod)}", ips, publish)
+            await self._wait_for_policies(self.pod, ips, publish)
 
     def _report_soon(self, running: set[str]) -> None:
         """Report the status every second while containers start, since an image may be pulled for minutes."""

@@ -5,13 +5,16 @@ Those rules drop the traffic of an address that the proxy has not seen, so a pro
 The proxy listens on an abstract socket in the node's network namespace, but only while policies exist. Otherwise the
 kubelet's ``connect`` fails at once. The kubelet sends one message, ``NAMESPACE/NAME IP...``, and the proxy closes the
 connection when its rules have that pod. The message changes no rule, so nobody needs to trust it.
+
+A second socket exists as long as the proxy runs, so that the kubelet can tell "no policy" from "no proxy yet".
 """
 
 import asyncio
+import contextlib
 import hashlib
 import logging
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address
 
 log = logging.getLogger(__name__)
@@ -23,6 +26,27 @@ TIMEOUT = 10.0
 def socket_name(node: str) -> str:
     # A node's name may be longer than a socket's.
     return f"\0mk8s-policies-{hashlib.sha256(node.encode()).hexdigest()[:16]}"
+
+
+def _presence_name(node: str) -> str:
+    return f"{socket_name(node)}-proxy"
+
+
+@contextlib.contextmanager
+def announce_proxy(node: str) -> Iterator[None]:
+    """Make :func:`has_proxy` true. A proxy that enforces policies must already be listening."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as presence:
+        try:
+            presence.bind(_presence_name(node))
+        except OSError as error:  # not Linux, or a node of the same name shares the machine's network
+            log.debug("cannot announce this proxy to the kubelet: %s", error)
+        yield
+
+
+def has_proxy(node: str) -> bool:
+    """Return whether the node's proxy runs, so that :func:`wait` holds a pod if any policy is enforced."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as presence:
+        return presence.connect_ex(_presence_name(node)) == 0
 
 
 async def wait(node: str, pod: str, ips: Sequence[str], publish: Callable[[], bool]) -> None:

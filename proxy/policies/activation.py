@@ -5,7 +5,7 @@ import contextlib
 import logging
 from collections.abc import Sequence
 
-from minik8s._policies.gate import TIMEOUT
+from minik8s._policies.gate import TIMEOUT, announce_proxy
 from minik8s.kubeclient import Client
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy.policies import _backends
@@ -42,6 +42,7 @@ async def enforce(
         # After a boot there are no rules, so pods wait until it is known that there is no policy either.
         gate.start()
         stack.callback(gate.stop)
+        stack.enter_context(announce_proxy(node))
         await client.wait_ready()
         if_forbidden = asyncio.get_running_loop().call_later(TIMEOUT, gate.stop_unless_needed)
         stack.callback(if_forbidden.cancel)
@@ -62,6 +63,12 @@ async def enforce(
                 name = backend or await _backends.first_usable(family)
                 enforcers.append(Enforcer(policies, node, interface, family, dns, backend=name, gate=gate))
             await run(enforcers, client, closed=existed_at_start, ingress_address=ingress_address)
+
+
+async def leave_unenforced(node: str) -> None:
+    """Tell the kubelet that no pod need wait for rules, until cancelled."""
+    with announce_proxy(node):
+        await asyncio.Event().wait()
 
 
 async def _remove_stale_rules(families: Sequence[int]) -> None:
