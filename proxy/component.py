@@ -258,7 +258,12 @@ async def clean_up(options: Options) -> int:
     versions = _versions(options)
     for version in versions:
         await modes.clean_up(version)
-    await policies.clean_up(versions)
+    try:
+        await policies.clean_up(versions)
+    except PermissionError as error:
+        if not options.mode.is_in_userspace:  # the only mode that runs without privileges
+            raise
+        log.warning("cannot look for NetworkPolicy rules: %s", error)
     if options.cluster_dns:
         await loopback.release(options.cluster_dns)
     return 0

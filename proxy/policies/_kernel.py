@@ -1,10 +1,14 @@
 """Cheap questions about the node's packet filters, which the table of back ends and the back ends both ask."""
 
+import errno
 import shutil
 
 from minik8s.componentbase.linux import nftables
 
 NFT_TABLE = "mk8s-policies"
+#: The errors that mean "no rules": the table or chain is missing (ENOENT), the kernel has no nfnetlink
+#: (EPROTONOSUPPORT), or its nfnetlink has no nf_tables (EINVAL from Linux, EOPNOTSUPP from sandboxes).
+_ABSENT = (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL, errno.EOPNOTSUPP)
 
 
 def has_iptables(family: int) -> bool:
@@ -12,9 +16,11 @@ def has_iptables(family: int) -> bool:
 
 
 def nft_rules(family: int, table: str, chain: str) -> list[nftables.Rule]:
-    """Return the rules of a chain, without running a program."""
+    """Return the rules of a chain, without running a program. Raises OSError if they cannot be read."""
     try:
         with nftables.Nftables() as kernel:
             return kernel.rules(nftables.FAMILIES[family], table, chain)
-    except OSError:  # a kernel without nf_tables
-        return []
+    except OSError as error:
+        if error.errno in _ABSENT:
+            return []
+        raise

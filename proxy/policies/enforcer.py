@@ -118,11 +118,18 @@ class Enforcer:
         rules, as after a boot, rules are written at once and block pod traffic until the informers have synced.
         """
         async with asyncio.TaskGroup() as group:
-            must_block_now = closed and not await _backends.in_force(self._family)
+            must_block_now = closed and not await self._has_earlier_rules()
             if not must_block_now:
                 await asyncio.gather(*(informer.wait_synced() for informer in followed))
             group.create_task(run_bounded_frequency(self._await_trigger, self.sync, self._forget), name="policies sync")
             group.create_task(self._detect_flush(), name="policies hook")
+
+    async def _has_earlier_rules(self) -> bool:
+        try:
+            return bool(await _backends.in_force(self._family))
+        except OSError as error:
+            log.error("cannot read the NetworkPolicy rules, so they are written anew: %s", error)
+            return False
 
     async def _await_trigger(self) -> None:
         await self._triggered.wait()
@@ -139,7 +146,12 @@ class Enforcer:
         while True:
             await asyncio.sleep(_CHECK_PERIOD)
             async with self._syncing:
-                if self._has_rules and not await self._backend.is_intact():
+                try:
+                    is_flushed = self._has_rules and not await self._backend.is_intact()
+                except OSError as error:
+                    log.error("cannot check the NetworkPolicy rules: %s", error)
+                    continue
+                if is_flushed:
                     log.warning("%s was flushed: rewriting the NetworkPolicy rules", self._backend_name)
                     self._forget()
 
