@@ -6,6 +6,7 @@ import re
 import shutil
 from typing import Any
 
+from minik8s.componentbase.linux import nftables
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.family import FAMILIES
@@ -30,6 +31,7 @@ class Nftables(Program):
     def __init__(self, prefix: tuple[str, ...] = (), family: int = 4) -> None:
         super().__init__(prefix)
         self._family = FAMILIES[family].name
+        self._netlink_family = nftables.FAMILIES[family]
 
     async def why_unusable(self) -> str | None:
         """Return the reason why nftables cannot be used here, or None if it can."""
@@ -57,7 +59,13 @@ class Nftables(Program):
 
     async def present(self) -> tuple[set[str], set[str]]:
         """Return the names of the table's chains and sets."""
+        if not self._prefix and not self._has_table():  # spares a new node two programs
+            return set(), set()
         return await self._list("chain"), await self._list("set")
+
+    def _has_table(self) -> bool:
+        with nftables.Nftables() as kernel:
+            return kernel.has_table(names.TABLE, self._netlink_family)
 
     async def keys(self, kind: str, name: str) -> list[str]:
         """Return the keys of the table's ``set`` or ``map`` of that name, such as ``10.96.0.1 . tcp . 443``."""

@@ -1,5 +1,7 @@
-"""Tests for the errors on hosts where the nftables mode is unusable."""
+"""Tests for the errors on hosts where the nftables mode is unusable, and for what a start runs."""
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -22,3 +24,27 @@ async def test_an_old_nft_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyP
     monkeypatch.setenv("PATH", f"{tmp_path}:/bin")
     found = await Nftables().why_unusable()
     assert found == "nft version must be v1.0.1 or later (got nftables v0.9.8 (E.D.S.))"
+
+
+_PRESENT = """
+import asyncio, os
+from minik8s.proxy.nftables.program import Nftables
+
+async def main():
+    nft = Nftables(family=6)
+    path = os.environ["PATH"]
+    os.environ["PATH"] = "/nonexistent"
+    print(await nft.present())
+    os.environ["PATH"] = path
+    await nft.write("add table ip6 kube-proxy; add chain ip6 kube-proxy old")
+    print(await nft.present())
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.root
+@pytest.mark.binary("nft", "unshare")
+def test_nft_lists_the_table_only_if_it_exists() -> None:
+    output = subprocess.check_output(["unshare", "--net", sys.executable, "-c", _PRESENT], text=True)
+    assert output.splitlines() == ["(set(), set())", "({'old'}, set())"]
