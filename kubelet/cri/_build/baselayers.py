@@ -7,14 +7,15 @@ import logging
 from collections.abc import Collection
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from minik8s._images.archive import Archive, layers_of, opened
 from minik8s._images.references import Reference
-from minik8s.kubelet._logins import attempts
-from minik8s.kubelet.cri.native.imagestore import hosts
-from minik8s.kubelet.cri.native.imagestore.registry import Registry
 from minik8s.kubelet.criapi import RuntimeServiceError
+
+if TYPE_CHECKING:
+    from minik8s.kubelet.cri.native.imagestore.registry import Registry
 
 log = logging.getLogger(__name__)
 
@@ -33,6 +34,10 @@ async def from_archives(archives: list[Path], wanted: Collection[str], folder: P
 
 async def from_registry(reference: Reference, wanted: Collection[str], folder: Path) -> dict[str, Path]:
     """Download the layers of an image, given by digest, from a mirror or else from its registry."""
+    # Every image command imports this module, and few of them download.
+    from minik8s.kubelet._logins import attempts
+    from minik8s.kubelet.cri.native.imagestore import hosts
+    from minik8s.kubelet.cri.native.imagestore.registry import Registry
 
     async def download(endpoint: hosts.Endpoint | None, auth: dict[str, str] | None) -> dict[str, Path]:
         async with Registry(reference, auth, endpoint) as registry:
@@ -47,7 +52,7 @@ async def from_registry(reference: Reference, wanted: Collection[str], folder: P
     return await attempts.with_logins(reference.name, partial(download, server))
 
 
-async def _copy(source: Archive | Registry, digest: str, wanted: Collection[str], folder: Path) -> dict[str, Path]:
+async def _copy(source: "Archive | Registry", digest: str, wanted: Collection[str], folder: Path) -> dict[str, Path]:
     files = {}
     for diff_id, blob in (await layers_of(source, digest, folder)).items():
         is_omitted = isinstance(source, Archive) and source.omits(blob)

@@ -6,7 +6,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
@@ -52,16 +52,19 @@ class Docker:
     #: Whether :meth:`export` names a layer by its diff id, and not by the digest of a compressed form.
     exports_uncompressed = False
     _build_flags: tuple[str, ...] = ()
-    #: Whether ``build`` goes to Buildx. :meth:`refusal` finds out.
-    _has_buildx = False
+    #: The help of ``build``, which :meth:`refusal` asks for.
+    _usage: "Future[programs.Result] | None" = None
 
     def refusal(self) -> str:
         """Return why the installed program cannot build, or an empty string."""
-        with ThreadPoolExecutor(1) as thread:  # both take a noticeable part of an edit's time
-            usage = thread.submit(programs.run, [self.program, "build", "--help"])
-            refusal = self._version_error()
-        self._has_buildx = {"--load", "--metadata-file"} <= set(usage.result().output.split())
-        return refusal
+        # The help takes as long as all other calls before the build together, so it runs beside them.
+        thread = ThreadPoolExecutor(1)
+        self._usage = thread.submit(programs.run, [self.program, "build", "--help"])
+        thread.shutdown(wait=False)
+        return self._version_error()
+
+    def _has_buildx(self) -> bool:
+        return self._usage is not None and {"--load", "--metadata-file"} <= set(self._usage.result().output.split())
 
     def _version_error(self) -> str:
         result = programs.run([self.program, "version"])
@@ -74,11 +77,12 @@ class Docker:
         """
         unchanged = "the cluster's images are unchanged"
         own_flags = [*self._build_flags, f"--tag={tag}"]
+        has_buildx = self._has_buildx()
         # Only the engine's own builder loads its result unasked.
-        if self._has_buildx and not any(flag.startswith(_OUTPUT_FLAGS) for flag in flags):
+        if has_buildx and not any(flag.startswith(_OUTPUT_FLAGS) for flag in flags):
             own_flags.append("--load")
         # With containerd's image store, Buildx's --iidfile may have a digest that the engine does not know.
-        report_flag = "--metadata-file" if self._has_buildx else "--iidfile"
+        report_flag = "--metadata-file" if has_buildx else "--iidfile"
         with _scratch() as scratch:
             report = _value_of(report_flag, flags)
             if not report:
@@ -208,15 +212,17 @@ class Buildah(Podman):
         return LocalImage(details["FromImageID"], listed[0].get("names") or [], diff_ids)
 
     def save_command(self, name: str) -> list[str]:
-        return [self.program, "push", "--quiet", name, f"docker-archive:/dev/stdout{self._name_suffix(name)}"]
+        suffix = _name_suffix(name, self.inspect(name))
+        return [self.program, "push", "--quiet", name, f"docker-archive:/dev/stdout{suffix}"]
 
     def _write_layout(self, name: str, image: LocalImage, layout: Path) -> None:
-        self._output("push", "--disable-compression", name, f"oci:{layout}{self._name_suffix(name)}")
+        self._output("push", "--disable-compression", name, f"oci:{layout}{_name_suffix(name, image)}")
 
-    def _name_suffix(self, name: str) -> str:
-        """Return the end of a destination that gives the copy the image's full name; empty if ``name`` is an id."""
-        endings = (f"/{name}", f"/{name}:latest")
-        return next((f":{full}" for full in self.inspect(name).names if f"/{full}".endswith(endings)), "")
+
+def _name_suffix(name: str, image: LocalImage) -> str:
+    """Return the end of a destination that gives Buildah's copy the image's full name; empty if ``name`` is an id."""
+    endings = (f"/{name}", f"/{name}:latest")
+    return next((f":{full}" for full in image.names if f"/{full}".endswith(endings)), "")
 
 
 def _scratch() -> "tempfile.TemporaryDirectory[str]":
