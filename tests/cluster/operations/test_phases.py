@@ -40,7 +40,7 @@ def run(home, failing="", *, error=ClusterError, irreversible="", dry_run=False)
 
         return perform
 
-    reasons = {"c": Undo.NO_CHANGE, irreversible: Undo.IMPOSSIBLE}
+    reasons = {"c": Undo.NOT_JOURNALLED, irreversible: Undo.IMPOSSIBLE}
     phases = [
         Phase(
             name,
@@ -83,7 +83,7 @@ def test_scratch_files_are_removed_even_if_nothing_can_be_undone(home):
     def fail():
         raise ClusterError("it failed")
 
-    scratch = Phase("scratch", "", lambda: None, undo=Undo.NO_CHANGE, clean_up=lambda: steps.append("clean-up"))
+    scratch = Phase("scratch", "", lambda: None, undo=Undo.NOT_JOURNALLED, clean_up=lambda: steps.append("clean-up"))
     stop = Phase("stop", "", lambda: None, undo=lambda: steps.append("undo"))
     with pytest.raises(ClusterError, match="to finish, repeat"):
         runner.run([scratch, stop, Phase("replace", "", fail)], journal.Journal(home, "test", "mk8s again"), QUIET)

@@ -71,4 +71,4 @@ def for_upgrade(provider: Lifecycle, edits: Edits, progress: Progress) -> Phase:
         return ""
 
     description = "build the image, and validate the changed flags with it"
-    return Phase("image", description, run, check=edits.require_tools, recover=recover, undo=Undo.NO_CHANGE)
+    return Phase("image", description, run, check=edits.require_tools, recover=recover, undo=Undo.NOT_JOURNALLED)

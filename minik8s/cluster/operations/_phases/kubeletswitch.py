@@ -53,7 +53,7 @@ def verification(nodes: Collection[str], journal: Journal, progress: Progress) -
             progress.done("the workloads that were ready are ready again")
 
     description = "wait until the workloads that are ready now are ready again, or lack an image"
-    return Phase("verify-workloads", description, wait, check=check, undo=Undo.NO_CHANGE)
+    return Phase("verify-workloads", description, wait, check=check, undo=Undo.NOT_JOURNALLED)
 
 
 def _lacks_image(pod: Object) -> bool:

@@ -77,7 +77,7 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
             progress.done("the workloads that were ready are ready again")
 
     description = "wait until the workloads that are ready now are ready again"
-    return Phase("verify-workloads", description, verify, check=check, undo=Undo.NO_CHANGE)
+    return Phase("verify-workloads", description, verify, check=check, undo=Undo.NOT_JOURNALLED)
 
 
 def recheck(home: Home, progress: Progress, file: Path | None = None, *, warns: bool = True) -> bool:
@@ -118,7 +118,7 @@ def traffic(journal: Journal, progress: Progress) -> Phase:
         if had_ready_pods:
             probe_nodes(journal.home, progress)
 
-    return Phase("verify-traffic", "send requests between test pods", verify, check=check, undo=Undo.NO_CHANGE)
+    return Phase("verify-traffic", "send requests between test pods", verify, check=check, undo=Undo.NOT_JOURNALLED)
 
 
 def probe_nodes(home: Home, progress: Progress) -> None:

@@ -25,9 +25,9 @@ Step = Callable[[], object]
 class Undo(enum.Enum):
     """Why a phase has no function that takes it back."""
 
-    #: It is not journalled, because it leaves nothing to finish: it only reads, mends what is broken, works on
-    #: scratch files, or cleans up after itself.
-    NO_CHANGE = enum.auto()
+    #: It leaves nothing for this journal to finish: it only reads, mends what is broken, works on scratch files,
+    #: cleans up after itself, or runs a command that has its own journal.
+    NOT_JOURNALLED = enum.auto()
     #: Its changes may stay, or go with those of an earlier phase.
     KEEP = enum.auto()
     #: Going back is impossible or unsafe. Once it has begun, no phase is undone.
@@ -57,8 +57,8 @@ class Phase:
     postpone: Step | None = None
 
     @property
-    def changes_cluster(self) -> bool:
-        return self.undo is not Undo.NO_CHANGE
+    def is_journalled(self) -> bool:
+        return self.undo is not Undo.NOT_JOURNALLED
 
 
 def run(
@@ -112,11 +112,11 @@ def _run_each(phases: Sequence[Phase], begun: list[Phase], journal: Journal, pro
     with failure.explained(journal.home):
         for phase in phases:
             try:
-                if phase.changes_cluster:
+                if phase.is_journalled:
                     journal.begin(phase.name)
                 begun.append(phase)
             except KeyboardInterrupt:  # the record may be written, and no undo would take it back
-                if not any(each.changes_cluster for each in begun):
+                if not any(each.is_journalled for each in begun):
                     journal.revert()
                 raise
             progress.update(phase.name, log=False)
@@ -127,7 +127,7 @@ def _recover(
     error: BaseException, begun: list[Phase], remaining: Sequence[Phase], journal: Journal, progress: Progress
 ) -> list[str]:
     """Undo what can be undone after the last phase of ``begun`` has failed. Return what the user must know."""
-    changes = [phase for phase in begun if phase.changes_cluster]
+    changes = [phase for phase in begun if phase.is_journalled]
     has_no_way_back = any(phase.undo is Undo.IMPOSSIBLE for phase in changes)
     is_going_back = not has_no_way_back
     advice = []
@@ -142,14 +142,14 @@ def _recover(
                     phase.undo()
         except ClusterError as second_error:
             progress.note(f"undoing the phase {phase.name} failed too: {second_error}")
-            is_going_back = is_going_back and not phase.changes_cluster
+            is_going_back = is_going_back and not phase.is_journalled
     if not changes:
         return advice
     if is_going_back and _close([journal.revert], journal.home, progress):
         is_all_kept = all(phase.undo is Undo.KEEP for phase in changes)
         return advice if is_all_kept else ["the changes were undone"]  # the advice was for the state before that
     left = [begun[-1], *remaining]
-    only_verification_failed = not any(phase.changes_cluster for phase in left)
+    only_verification_failed = not any(phase.is_journalled for phase in left)
     closing = [*filter(None, (phase.postpone for phase in left)), journal.finish]
     if only_verification_failed and has_no_way_back and _close(closing, journal.home, progress):
         return advice

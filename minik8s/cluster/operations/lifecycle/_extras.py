@@ -26,13 +26,13 @@ def repairs(start: Start) -> list[Phase]:
             from minik8s.cluster.host.networking import rootless
 
             end = partial(rootless.in_host, end)
-        return [Phase("end-faults", "end any pause and partition", end, undo=Undo.NO_CHANGE)]
+        return [Phase("end-faults", "end any pause and partition", end, undo=Undo.NOT_JOURNALLED)]
     has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.diagnosis.is_beside_data
     if has_data_here and not datadirs.are_in_place(startup.home, startup.spec):
         from minik8s.cluster.operations.store import repair
 
         prepare = partial(repair.prepare, startup.home, startup.spec, startup.progress)
-        return [Phase("store", "put the store's missing or restored data in place", prepare, undo=Undo.NO_CHANGE)]
+        return [Phase("store", "put the store's missing or restored data in place", prepare, undo=Undo.NOT_JOURNALLED)]
     return []
 
 
@@ -111,7 +111,7 @@ def after_restore(home: Home, progress: Progress) -> list[Phase]:
     phases = []
     if home.restoring.exists() or home.journal(RESTORE_BACKUP).exists():
         phases.append(
-            Phase("abandon-restore", "remove what an unfinished restore has left", abandon, undo=Undo.NO_CHANGE)
+            Phase("abandon-restore", "remove what an unfinished restore has left", abandon, undo=Undo.NOT_JOURNALLED)
         )
     if home.unverified_restore.exists():
         from minik8s.cluster.operations.lifecycle import restored

@@ -24,7 +24,7 @@ def predecessor(home: Home, progress: Progress) -> list[Phase]:
     from minik8s.cluster.operations.lifecycle.down import remove_orphan
 
     description = f"remove what still runs of the cluster that was deleted from {home.path}"
-    return [Phase("predecessor", description, partial(remove_orphan, home, progress), undo=Undo.NO_CHANGE)]
+    return [Phase("predecessor", description, partial(remove_orphan, home, progress), undo=Undo.NOT_JOURNALLED)]
 
 
 def claim(home: Home, stored: Spec | None, progress: Progress) -> list[Phase]:
@@ -40,7 +40,7 @@ def layers(progress: Progress) -> list[Phase]:
     if not imagecache.needs_migration():
         return []
     description = "check the pulled layers, and move them to the data directory"
-    return [Phase("layers", description, partial(_layermigration.run_if_needed, progress), undo=Undo.NO_CHANGE)]
+    return [Phase("layers", description, partial(_layermigration.run_if_needed, progress), undo=Undo.NOT_JOURNALLED)]
 
 
 def run(

@@ -57,7 +57,9 @@ def _boot_unit(home: Home, progress: Progress) -> list[Phase]:
         if boot.update(home):
             progress.done(f"{boot.unit(home)} now tries again if the start fails")
 
-    return [Phase("boot-unit", f"make {boot.unit(home)} try again if the start fails", update, undo=Undo.NO_CHANGE)]
+    return [
+        Phase("boot-unit", f"make {boot.unit(home)} try again if the start fails", update, undo=Undo.NOT_JOURNALLED)
+    ]
 
 
 def _await_clock(home: Home, spec: Spec, progress: Progress, timeout: float | None) -> None:

@@ -198,7 +198,7 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     )
     stop = Phase("stop", f"stop node {node} and its pods", take_down)
     restart = _starting(home, options, progress)
-    advise = Phase("advise", "say what is not verified", partial(progress.note, _UNVERIFIED), undo=Undo.NO_CHANGE)
+    advise = Phase("advise", "say what is not verified", partial(progress.note, _UNVERIFIED), undo=Undo.NOT_JOURNALLED)
     if requested_role is Worker:
         renew = Phase("renew", "get new certificates", renew_worker)
         return [claim, renew, stop, restart, advise if has_new_ca else verify.workloads(journal, progress)]

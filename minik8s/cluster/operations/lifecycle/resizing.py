@@ -137,7 +137,7 @@ def _draining(
 
     return [
         Phase("drain", f"cordon {node}, and evict its pods", evict, check=check, undo=lambda: _ask(uncordon())),
-        Phase("verify-workloads", "wait until their replacements are ready", await_moved, undo=Undo.NO_CHANGE),
+        Phase("verify-workloads", "wait until their replacements are ready", await_moved, undo=Undo.NOT_JOURNALLED),
     ]
 
 

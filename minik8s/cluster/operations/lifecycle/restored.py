@@ -61,7 +61,7 @@ def verify_now(
         "verify-workloads",
         "wait for the workloads that were ready when saved",
         lambda: verify.await_return(provider_of(home), expected(), progress),
-        undo=Undo.NO_CHANGE,
+        undo=Undo.NOT_JOURNALLED,
         postpone=lambda: baselines.keep(home, expected()),
     )
 
@@ -69,7 +69,7 @@ def verify_now(
 def verify_later(write_record: Callable[[], None]) -> Phase:
     """Return the phase that writes the :func:`record`."""
     description = "have the next up wait for the workloads that were ready when saved"
-    return Phase("record-workloads", description, write_record, undo=Undo.NO_CHANGE)
+    return Phase("record-workloads", description, write_record, undo=Undo.NOT_JOURNALLED)
 
 
 def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[str] = ()) -> None:
@@ -121,7 +121,7 @@ def verify_pending(home: Home, progress: Progress) -> Phase:
                         baselines.keep(home, orjson.loads(file.read_bytes()))
 
     description = "wait for the workloads that a restore or another operation has left unverified"
-    return Phase("verify-restore", description, run, undo=Undo.NO_CHANGE)
+    return Phase("verify-restore", description, run, undo=Undo.NOT_JOURNALLED)
 
 
 def verify_recorded(home: Home, progress: Progress, file: Path | None = None) -> None:

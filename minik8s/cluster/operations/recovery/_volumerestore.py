@@ -17,13 +17,16 @@ from minik8s.cluster.state.spec import Spec
 def from_outside(restore: Restore, home: Home, progress: Progress, *, dry_run: bool) -> list[Phase]:
     """Return the phases that create the cluster if need be, and repeat the command beside its volumes."""
     check = partial(restore.check, dry_run=dry_run)
-    fill = Phase("toolbox", "restore into the cluster's volumes", restore.run, check=check, undo=Undo.NO_CHANGE)
+    fill = Phase("toolbox", "restore into the cluster's volumes", restore.run, check=check, undo=Undo.NOT_JOURNALLED)
     if restore.new_cluster is None:
         return [fill]
     spec, options = restore.new_cluster
     serviceranges.choose(spec, home, options, progress)
     purge = partial(take_down, home, Progress(quiet=True), purge=True)
-    return [Phase("project", "create the cluster's project", restore.create, undo=Undo.NO_CHANGE, clean_up=purge), fill]
+    return [
+        Phase("project", "create the cluster's project", restore.create, undo=Undo.NOT_JOURNALLED, clean_up=purge),
+        fill,
+    ]
 
 
 def moving_in(volumes: Volumes, staged: Home, home: Home, progress: Progress) -> Phase:

@@ -289,11 +289,13 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
 
     check = rehearse if dry_run else None
     return [
-        Phase("unpack", "unpack and verify the backup", unpack, check=check, undo=Undo.NO_CHANGE, clean_up=discard),
-        Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, undo=Undo.NO_CHANGE),
+        Phase(
+            "unpack", "unpack and verify the backup", unpack, check=check, undo=Undo.NOT_JOURNALLED, clean_up=discard
+        ),
+        Phase("derive", "match its ConfigMaps and Secrets to its keys", derive, undo=Undo.NOT_JOURNALLED),
         restored.verify_later(record),
         *swap,
-        Phase("clean-up", "remove the scratch files", discard, undo=Undo.NO_CHANGE),
+        Phase("clean-up", "remove the scratch files", discard, undo=Undo.NOT_JOURNALLED),
     ]
 
 

@@ -90,7 +90,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             "machines",
             "list the machines that must join again",
             lambda: others.extend(asyncio.run(_other_machines(home, spec))),
-            undo=Undo.NO_CHANGE,
+            undo=Undo.NOT_JOURNALLED,
         ),
         verify.workloads(journal, progress, warns=not (provider.is_beside_data or resumes_without_up)),
         verify.traffic(journal, progress),

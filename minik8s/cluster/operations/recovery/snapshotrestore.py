@@ -77,7 +77,7 @@ def _verification(provider: Handle, wanted: snapshots.Snapshot, keys: list[str],
         return restored.verify_later(partial(restored.record, values, spec, home, keys))
     if repair.corrupt_keys(values):  # the components that list them wait
         advice = f"the workloads are not verified, since more objects are corrupt: mk8s store check --name {home.name}"
-        return Phase("advise", "say what is left to repair", partial(progress.note, advice), undo=Undo.NO_CHANGE)
+        return Phase("advise", "say what is left to repair", partial(progress.note, advice), undo=Undo.NOT_JOURNALLED)
     return restored.verify_now(values, spec, home, progress, keys=keys, deleted=set(keys) - present.keys())
 
 

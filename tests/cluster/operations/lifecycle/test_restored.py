@@ -188,7 +188,9 @@ def test_a_workload_that_an_operation_lost_is_named_until_it_is_ready_or_unwante
     items.update(pods=[pod()], replicasets=[controller(1)])
     phases = [runner.Phase("lose", "", lambda: items.update(pods=[]))]
     if is_interrupted:
-        phases.append(runner.Phase("look", "", MagicMock(side_effect=KeyboardInterrupt), undo=runner.Undo.NO_CHANGE))
+        phases.append(
+            runner.Phase("look", "", MagicMock(side_effect=KeyboardInterrupt), undo=runner.Undo.NOT_JOURNALLED)
+        )
     with pytest.raises(KeyboardInterrupt if is_interrupted else ClusterError) as raised:
         operate(home, *phases)
     assert "mk8s again" not in str(raised.value)

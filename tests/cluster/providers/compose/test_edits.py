@@ -55,7 +55,7 @@ def test_up_restarts_an_edited_component_and_goes_back_if_a_later_phase_fails(pr
     def fail():
         raise ClusterError(f"it crashes with {running['scheduler-0'][-1]}")
 
-    phases = [*changes(provider, journal), runner.Phase("wait", "wait", fail, undo=runner.Undo.NO_CHANGE)]
+    phases = [*changes(provider, journal), runner.Phase("wait", "wait", fail, undo=runner.Undo.NOT_JOURNALLED)]
     with pytest.raises(ClusterError, match="it crashes with --v=4\nthe changes were undone"):
         runner.run(phases, journal, QUIET)
     assert running == {"scheduler-0": OLD}
