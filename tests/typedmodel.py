@@ -7,7 +7,7 @@ import ast
 from collections.abc import Iterator
 
 from minik8s.cluster.state.settings import Settings
-from minik8s.cluster.state.spec import Modes
+from minik8s.compat.legacy.modes import Modes
 
 _STORED_FIELDS = {"settings", "bridged", "rootless"}
 _OLD_NAMES = _STORED_FIELDS | {name for name, member in vars(Modes).items() if isinstance(member, property)}

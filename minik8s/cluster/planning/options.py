@@ -3,11 +3,11 @@
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from minik8s.cluster.state.spec import Modes, Settings
+from minik8s.cluster.state.spec import Configured, Settings
 
 
 @dataclass
-class UpOptions(Modes):
+class UpOptions(Configured):
     """The options of ``mk8s up``. None keeps an existing cluster's value, or takes the default.
 
     - ``settings`` override the stored settings key by key. ``config`` is their typed view.

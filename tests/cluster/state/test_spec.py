@@ -228,7 +228,7 @@ def test_a_bridged_cluster_has_ingress_ports_on_the_host_only_if_it_is_rootless(
 def test_only_the_model_asks_whether_a_setting_is_present() -> None:
     question = re.compile(r'"[a-z-]+" (not )?in [\w.]*settings\b|settings\.keys\(\)')
     files = [file for top in ("cli", "minik8s/cluster", "minik8s/testing") for file in (ROOT / top).rglob("*.py")]
-    assert {file.name for file in files if question.search(file.read_text())} == {"spec.py", "variants.py"}
+    assert {file.name for file in files if question.search(file.read_text())} == {"variants.py"}
 
 
 @pytest.mark.parametrize(
@@ -254,3 +254,13 @@ def test_proxy_mode_of_a_newer_version_is_refused() -> None:
 def test_spec_from_before_the_field_nftables_keeps_its_mode(iptables, mode):
     spec = Spec.from_dict({"name": "earlier", "bridged": True, "iptables": iptables})
     assert spec.proxy_mode.name == mode
+
+
+def test_the_released_booleans_still_answer() -> None:
+    from minik8s.cluster.planning.options import UpOptions
+    from minik8s.cluster.state.spec import Modes
+
+    for configured in (Spec("demo", settings={"subnet": "10.1.0.0/16"}), UpOptions(settings={"subnet": "10.1.0.0/16"})):
+        assert isinstance(configured, Modes)
+        assert configured.has_custom_subnet is True
+        assert configured.admits_machines is False
