@@ -16,10 +16,9 @@ from ipaddress import ip_address, ip_interface, ip_network
 from pathlib import Path
 from typing import Any
 
-from minik8s.apimachinery import addresses, podnetworks
 from minik8s.cluster import ClusterError, _firewalltables
 from minik8s.cluster.host import filesystem
-from minik8s.cluster.host.networking import edge, firewall, halfclosed, ipv6, packetfilter
+from minik8s.cluster.host.networking import _podroutes, edge, firewall, halfclosed, ipv6, packetfilter
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin
@@ -479,48 +478,14 @@ def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
     Only the nodes of ``spec`` get a route, through the address that we assigned; addresses that kubelets report are
     ignored.
     """
-    for version in spec.families:
-        _sync_routes(spec, nodes, version)
+    with configuring() as netlink:
+        _podroutes.sync(netlink, index_of(netlink, spec.bridge), spec, nodes)
 
 
 def lacks_routes(spec: Spec, nodes: list[dict[str, Any]]) -> bool:
     """Return whether :func:`sync_routes` has a route to add. Raises ClusterError if the bridge is gone."""
     with configuring() as netlink:
-        for version in spec.families:
-            gateways = {cidr: route.gateway for cidr, route in _current_routes(netlink, spec, version).items()}
-            if not _desired_routes(spec, nodes, version).items() <= gateways.items():
-                return True
-    return False
-
-
-def _desired_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> dict[Any, Any]:
-    """Return the gateway of each pod CIDR."""
-    cluster_cidr = spec.cluster_cidr if version == 4 else spec.cluster_cidr6
-    node_address = spec.node_address if version == 4 else spec.node_address6
-    pod_cidrs = podnetworks.granted(nodes, addresses.network(cluster_cidr, version), family=version)
-    desired = {pod_cidrs[name]: ip_address(node_address(name)) for name in spec.node_names if name in pod_cidrs}
-    if spec.has_own_cni and spec.node_names and version == 4:  # a plugin need not keep to the podCIDRs
-        desired.setdefault(ip_network(cluster_cidr), ip_address(node_address(spec.node_names[0])))
-    return desired
-
-
-def _current_routes(netlink: Rtnetlink, spec: Spec, version: int) -> dict[Any, Route]:
-    node_address = spec.node_address if version == 4 else spec.node_address6
-    bridge = index_of(netlink, spec.bridge)
-    other_gateways = (None, ip_address(node_address("gateway-0")))
-    return {r.network: r for r in netlink.routes(version) if r.index == bridge and r.gateway not in other_gateways}
-
-
-def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
-    desired = _desired_routes(spec, nodes, version)
-    with configuring() as netlink:
-        current = _current_routes(netlink, spec, version)
-        for cidr, route in current.items():
-            if cidr not in desired:
-                netlink.delete_route(Route(cidr, route.gateway, 0, route.protocol))
-        for cidr, gateway in desired.items():
-            if cidr not in current or current[cidr].gateway != gateway:
-                netlink.put_route(Route(cidr, gateway, 0, BOOT))
+        return _podroutes.lacks_any(netlink, index_of(netlink, spec.bridge), spec, nodes)
 
 
 _PROGRAMS = {4: "iptables", 6: "ip6tables"}
