@@ -15,24 +15,35 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import _criruntime, _devices, _imagestorage, _limits, _trials, dockerhost, remedies, scope
+from minik8s.cluster.host import (
+    _cgroupchecks,
+    _criruntime,
+    _devices,
+    _imagestorage,
+    _limits,
+    _trials,
+    dockerhost,
+    remedies,
+    scope,
+)
+from minik8s.cluster.host._findings import RESTART, UNKNOWN, has_flag
+from minik8s.cluster.host._findings import Finding as Finding
+from minik8s.cluster.host._findings import Host as Host
 from minik8s.cluster.host.networking import firewall, network
 from minik8s.cluster.host.remedies import Command
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import disk
 from minik8s.cluster.state import home as homes
-from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Rootless
 from minik8s.componentbase import optional
 from minik8s.componentbase.host import diskspace, system
-from minik8s.componentbase.linux import cgroups, inotify, nftprogram, xtables
+from minik8s.componentbase.linux import inotify, nftprogram, xtables
 from minik8s.componentbase.linux.privileges import has_root, other_users, outer_user
 from minik8s.componentbase.net import resolvconf
 
 _USER_NAMESPACES = "user namespaces"
 LINGERING = "lingering"
-_RESTART = "for each running cluster: mk8s down --name NAME --keep-boot && mk8s up --name NAME"
 _SBIN = "/usr/sbin:/sbin"
 _MIN_INODES = 1000
 #: Processes and threads: those without which no cluster starts, and those of one with a few pods.
@@ -40,66 +51,12 @@ _MIN_TASKS = 15
 _USUAL_TASKS = 200
 #: Set to ``no`` to keep ``doctor`` from contacting the machine's nameservers and proxy.
 _NETWORK_VARIABLE = "MK8S_DOCTOR_NETWORK"
-_UNKNOWN = "none, because the cause is unknown"
 #: By CRI runtime, the program that loads images into it, and that program's package.
 _IMAGE_LOADERS = {"containerd": ("ctr", "containerd"), "cri-o": ("skopeo", "skopeo")}
-_LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
 
 class NoUserNamespaces(ClusterError):
     """The cluster's nodes cannot start, because this user may not create user namespaces."""
-
-
-class Finding(NamedTuple):
-    """A failed host check.
-
-    - ``condition`` says what is wrong.
-    - ``lost`` says which features do not work as a result.
-    - ``fix`` is the command or action that fixes it.
-    - ``fatal`` makes ``up`` refuse to start.
-    - ``commands`` are what ``doctor --fix`` runs as root. They are the ``fix`` unless that is given.
-    - ``then`` is the step that follows the fix.
-    - ``brief`` stands for the finding in a plain user's one line of warning.
-    """
-
-    condition: str
-    lost: str = ""
-    fix: str = ""
-    fatal: bool = False
-    commands: tuple[Command, ...] = ()
-    then: str = ""
-    brief: str = ""
-
-    def lines(self) -> list[str]:
-        first = f"{self.condition}: {self.lost}" if self.lost else self.condition
-        steps = {"fix": self.fix or remedies.shown(self.commands), "then": self.then}
-        return [first, *(line for label, step in steps.items() if step for line in f"  {label}: {step}".splitlines())]
-
-
-class Host(NamedTuple):
-    """The input of the host checks.
-
-    - ``spec`` is the cluster to start.
-    - ``why_not`` is the reason why its nodes cannot have network namespaces, or empty if they can.
-    - ``accept_less`` makes missing isolation a warning instead of an error. It is set if the user chose the runtime
-      or the cluster already exists.
-    - ``home`` is the cluster's directory, if it has one yet.
-    - ``is_thorough`` adds the trials that would delay a start.
-    """
-
-    spec: Spec
-    why_not: str = ""
-    accept_less: bool = False
-    home: Home | None = None
-    is_thorough: bool = False
-
-    @property
-    def has_nodes(self) -> bool:
-        return bool(self.spec.node_names)
-
-    @property
-    def native(self) -> bool:
-        return self.has_nodes and self.spec.runtime == "native"
 
 
 def _user_namespaces(host: Host) -> Finding | None:
@@ -142,9 +99,9 @@ def _unusable_network() -> Finding | None:
     try:
         _trials.create_network()
     except OSError as error:
-        read_only = [path for path in ("/proc", "/proc/sys", "/proc/sys/net") if _has_flag(path, os.ST_RDONLY)]
+        read_only = [path for path in ("/proc", "/proc/sys", "/proc/sys/net") if has_flag(path, os.ST_RDONLY)]
         remount = [Command(("mount", "-o", "remount,bind,rw", path)) for path in read_only[:1]]
-        fix = remedies.shown(remount) if remount and error.errno == errno.EROFS else _UNKNOWN
+        fix = remedies.shown(remount) if remount and error.errno == errno.EROFS else UNKNOWN
         return Finding(f"a node's network cannot be set up ({error})", "no node starts", fix, fatal=True)
     return None
 
@@ -197,16 +154,16 @@ def _nft_problem() -> str:
 def _unusable_iptables() -> Finding:
     if not xtables.installed():
         if program := shutil.which("iptables-restore", path=_SBIN):
-            return Finding("iptables is not on PATH", fix=_adding_to_path(program), then=_RESTART)
+            return Finding("iptables is not on PATH", fix=_adding_to_path(program), then=RESTART)
         if not nftprogram.installed() and (program := shutil.which("nft", path=_SBIN)):
-            return Finding("iptables is missing", fix=_adding_to_path(program), then=_RESTART)
+            return Finding("iptables is missing", fix=_adding_to_path(program), then=RESTART)
         commands = remedies.installation("iptables")
-        return Finding("iptables is missing", fix=remedies.install("iptables"), commands=commands, then=_RESTART)
+        return Finding("iptables is missing", fix=remedies.install("iptables"), commands=commands, then=RESTART)
     if remedies.kernel_was_replaced():
         return Finding(xtables.error(), fix="reboot, because an update has removed the running kernel's modules")
     if commands := remedies.xtables_modules():
-        return Finding(xtables.error(), commands=commands, then=_RESTART)
-    return Finding(xtables.error(), fix=_UNKNOWN)
+        return Finding(xtables.error(), commands=commands, then=RESTART)
+    return Finding(xtables.error(), fix=UNKNOWN)
 
 
 def _adding_to_path(program: str) -> str:
@@ -231,7 +188,7 @@ def _subordinate_ids(host: Host) -> Finding | None:
         commands += remedies.subordinate_id_range()
     if missing or ranges is None:
         fix = " && ".join(missing.values())
-        return finding._replace(condition=", and ".join(missing), fix=fix, commands=commands, then=_RESTART)
+        return finding._replace(condition=", and ".join(missing), fix=fix, commands=commands, then=RESTART)
     if rootless.is_inside():  # no ids can be mapped from here
         fix = f"mk8s doctor tries to map them; once it can: {network.restart_command(host.spec)}"
         return finding._replace(condition="this cluster started without subordinate ids", fix=fix)
@@ -247,61 +204,7 @@ def _mapping_fix() -> str:
         return f"give user {os.getuid()} a line in /etc/passwd, which newuidmap needs"
     if not is_login_group:
         return "leave the shell of newgrp or sg, or log in again: newuidmap works only with your login group"
-    return _UNKNOWN
-
-
-def _lost_limits(condition: str, missing: list[str]) -> Finding:
-    lost = f"{', '.join(_LIMITS[name] for name in missing)} are not enforced"
-    kinds = "resource" if len(missing) == len(_LIMITS) else " or ".join(missing)
-    return Finding(condition, lost, brief=f"pods have no {kinds} limits")
-
-
-def _absent_controllers(absent: list[str], missing: list[str]) -> Finding:
-    finding = _lost_limits(f"no cgroup controller for {', '.join(absent)}", missing)
-    disabled = [name for name in absent if name in remedies.disabled_controllers()]
-    return finding._replace(fix=remedies.controllers(disabled) if disabled else _UNKNOWN)
-
-
-def _unusable_cgroups(hierarchies: cgroups.Hierarchies, *, joins: bool) -> Finding | None:
-    if error := _trials.create_cgroups(hierarchies, joins=joins):
-        return Finding(f"a container's cgroup cannot be set up ({error})", "pods may not start", _UNKNOWN)
-    return None
-
-
-def _controllers(host: Host) -> Finding | None:
-    hierarchies = cgroups.mounted()
-    if not (missing := cgroups.missing_controllers(root=True)):
-        return _unusable_cgroups(hierarchies, joins=host.is_thorough)
-    if not (why_not := cgroups.writable(hierarchies).why_not):
-        return _absent_controllers(missing, missing)
-    mounts = sorted(set(hierarchies.mounts.values()))
-    commands = [Command(("mount", "-o", "remount,bind,rw", path)) for path in mounts if _has_flag(path, os.ST_RDONLY)]
-    if not mounts:
-        commands.append(Command(("mount", "-t", "cgroup2", "none", "/sys/fs/cgroup")))
-    return _lost_limits(why_not, missing)._replace(fix=remedies.shown(commands) or _UNKNOWN)
-
-
-def _has_flag(path: str | Path, mount_flag: int) -> bool:
-    return bool(os.statvfs(path).f_flag & mount_flag)
-
-
-def _delegation(host: Host) -> Finding | None:
-    hierarchies = cgroups.mounted()
-    if not (missing := cgroups.missing_controllers(root=False)):
-        # Only systemd may move a process there from a login session.
-        return _unusable_cgroups(cgroups.of_user_manager(hierarchies), joins=False)
-    if hierarchies.version != 2:
-        return _lost_limits("without root, limits need cgroup v2", missing)._replace(fix=remedies.up_as_root())
-    if not scope.BOOTED.is_dir():
-        return _lost_limits("without root, limits need systemd", missing)._replace(fix=remedies.up_as_root())
-    if absent := hierarchies.missing():
-        return _absent_controllers(absent, missing)
-    if not Path(f"/run/user/{outer_user()}/systemd").is_dir():
-        finding = _lost_limits("you have no systemd user manager", missing)
-        return finding._replace(commands=remedies.lingering(), then=_RESTART)
-    finding = _lost_limits(f"systemd does not delegate {', '.join(missing)} to you", missing)
-    # A user manager that lingers is not restarted by a new login.
-    return finding._replace(commands=remedies.DELEGATION, then="reboot, if this warning stays")
+    return UNKNOWN
 
 
 def _needs_lingering(host: Host) -> bool:
@@ -349,7 +252,7 @@ def _inotify(host: Host) -> Finding | None:
         lost = "the kubelet polls files instead, and other programs that watch files may fail"
         commands = remedies.doubling(limit) if limit else ()
         brief = f"the kubelet polls files, because {condition}"
-        return Finding(condition, lost, "" if commands else _UNKNOWN, commands=commands, brief=brief)
+        return Finding(condition, lost, "" if commands else UNKNOWN, commands=commands, brief=brief)
     return None
 
 
@@ -365,10 +268,10 @@ def process_shortage() -> Finding | None:
     if (room := _trials.start_threads(_USUAL_TASKS)) == _USUAL_TASKS:
         return None
     condition = f"only {room} more processes or threads can start"
-    finding = Finding(condition, "components and pods may fail to start", _UNKNOWN, fatal=room < _MIN_TASKS)
+    finding = Finding(condition, "components and pods may fail to start", UNKNOWN, fatal=room < _MIN_TASKS)
     if limit := _limits.on_processes(room):
         cause, fix = limit
-        return finding._replace(condition=f"{condition}, because {cause}", fix=fix, then=_RESTART)
+        return finding._replace(condition=f"{condition}, because {cause}", fix=fix, then=RESTART)
     return finding
 
 
@@ -376,7 +279,7 @@ def _open_files(host: Host) -> Finding | None:
     if not (limit := _limits.on_open_files()):
         return None
     condition, fix = limit
-    return Finding(condition, "components may run out of file descriptors", fix, then=_RESTART)
+    return Finding(condition, "components may run out of file descriptors", fix, then=RESTART)
 
 
 def _device_mounts(host: Host) -> Finding | None:
@@ -418,12 +321,12 @@ def _home(host: Host) -> Finding | None:
         return None if host.home else _little_room(directory) or _files_of_root(path)  # ``up`` finds out by writing
     lost = "pods cannot run programs from their volumes"
     containing = diskspace.containing(directory)
-    if containing is None or not _has_flag(directory, os.ST_NOEXEC):
-        return Finding(f"a file in {directory} cannot be executed ({refusal})", lost, _UNKNOWN)
+    if containing is None or not has_flag(directory, os.ST_NOEXEC):
+        return Finding(f"a file in {directory} cannot be executed ({refusal})", lost, UNKNOWN)
     # doctor --fix leaves this out: somebody chose the option, and it returns at the next boot.
     remount = remedies.shown([Command(("mount", "-o", "remount,bind,exec", str(containing.mount_point)))])
     fix = f"{remount}\n       or, since that lasts until the next boot, {elsewhere} on another file system"
-    return Finding(f"{containing.mount_point} is mounted noexec", lost, fix, then=_RESTART)
+    return Finding(f"{containing.mount_point} is mounted noexec", lost, fix, then=RESTART)
 
 
 def _image_storage(host: Host) -> Finding | None:
@@ -460,7 +363,7 @@ def _firewall(host: Host) -> Finding | None:
             return None
         finding = Finding("the firewall blocks connections to 127.0.0.1", lost, firewall.loopback_remedy(), fatal=True)
     except OSError as error:
-        finding = Finding(f"cannot listen on 127.0.0.1 ({error.strerror})", lost, _UNKNOWN, fatal=True)
+        finding = Finding(f"cannot listen on 127.0.0.1 ({error.strerror})", lost, UNKNOWN, fatal=True)
     if system.LINUX and not network.all_links()["lo"]["flags"]:
         return Finding("the loopback interface is down", lost, f"{remedies.sudo()}ip link set lo up", fatal=True)
     return finding
@@ -518,7 +421,7 @@ def _failing_nameservers(servers: list[str]) -> Finding | None:
             break
         failures.append(f"{server} {failure}")
     condition = f"of the nameservers in /etc/resolv.conf, {', and '.join(failures)}"
-    return Finding(condition, lost, _UNKNOWN) if failures else None
+    return Finding(condition, lost, UNKNOWN) if failures else None
 
 
 def _package(module: str) -> Finding | None:
@@ -602,11 +505,11 @@ CHECKS = (
     Check("node network", lambda host: host.has_nodes, _node_network),
     Check("iptables", lambda host: host.has_nodes and isinstance(host.spec.network, Bridged), _packet_filter),
     Check("subordinate ids", lambda host: host.native and isinstance(host.spec.network, Rootless), _subordinate_ids),
-    Check("cgroup controllers", lambda host: host.has_nodes and has_root(), _controllers),
+    Check("cgroup controllers", lambda host: host.has_nodes and has_root(), _cgroupchecks.controllers),
     Check(
         "systemd delegation",
         lambda host: host.has_nodes and host.spec.runtime != "docker" and not has_root(),
-        _delegation,
+        _cgroupchecks.delegation,
     ),
     Check(LINGERING, _needs_lingering, _lingering),
     Check(
