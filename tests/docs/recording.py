@@ -15,7 +15,7 @@ from minik8s.checkout import ROOT
 from tests.docs.reader import HELLO_ANSWERS, plain_users_clone
 
 PICTURE = ROOT / "docs/user/terminal.svg"
-COLUMNS = 104
+COLUMNS = 112
 ROWS = 24
 _PROMPT = "\x1b[1;32m$\x1b[0m "
 _SECONDS_PER_KEY = 0.03
