@@ -11,7 +11,7 @@ import pytest
 from tests.e2e.plain_user import SOMEBODY
 from tests.e2e.running import ROOT, Running, eventually
 from tests.kubelet.images import sharing
-from tests.kubelet.images.filesystems import FUSE, IMAGE, LIST, LISTING, mounted
+from tests.kubelet.images.filesystems import FUSE, LIST, LISTING, demanding_image, mounted
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("busybox", "newuidmap", "setpriv", "unshare")]
 each_user = pytest.mark.parametrize("user", ["root", "nobody"])
@@ -58,7 +58,7 @@ def output(cluster, name, image, script):
 @each_user
 @pytest.mark.parametrize("kind", ["overlayfs", "tmpfs", FUSE])
 def test_pulled_and_built_images_run_without_advice(kind, user):
-    with at_home_on(kind, user) as cluster, sharing.serving({"1": IMAGE}) as registry:
+    with at_home_on(kind, user) as cluster, sharing.serving({"1": demanding_image()}) as registry:
         home = cluster.parent.parent
         base = f"localhost:{registry.port}/app:1"
         (home / "cluster.yaml").write_text(f"registries: ['localhost:{registry.port}']")

@@ -8,7 +8,7 @@ import pytest
 from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.criapi import Mount
 from tests.kubelet.images.archives import docker_files, packed
-from tests.kubelet.images.filesystems import FUSE, FUSE_OVERLAYFS, IMAGE, LIST, LISTING, mounted
+from tests.kubelet.images.filesystems import FUSE, FUSE_OVERLAYFS, LIST, LISTING, demanding_image, mounted
 from tests.kubelet.images.registry_server import build, tar_of
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("busybox")]
@@ -27,7 +27,7 @@ async def load(home, image, name, *flags):
 
 
 async def test_deletions_links_and_owners_apply_to_a_root_and_to_a_volume(home, native):
-    await load(home, IMAGE, "app:1")
+    await load(home, demanding_image(), "app:1")
     sandbox = await native.sandbox()
     assert await native.output(sandbox, LIST, image="app:1") == LISTING
     mounts = [Mount(path, "", readonly=True, image="app:1") for path in ("/first", "/second")]

@@ -1,5 +1,6 @@
 """File systems on which a home directory may lie, and an image that asks much of them."""
 
+import functools
 import subprocess
 import tarfile
 from contextlib import contextmanager
@@ -22,30 +23,6 @@ FUSE = pytest.param("fuse", marks=pytest.mark.binary("bindfs"))
 #: The root of a container under rootless Podman or Docker, unless the kernel's overlayfs is used.
 FUSE_OVERLAYFS = pytest.param("fuse-overlayfs", marks=pytest.mark.binary("fuse-overlayfs"))
 
-#: Whiteouts, an opaque directory, hard links and several users. The last layer brings a deleted directory back.
-IMAGE = build(
-    [
-        base_layer(),
-        tar_of(
-            ("srv/private", directory(0o700, 202)), ("srv/private/old", b""), ("srv/replaced/sub", directory(0o700))
-        ),
-        tar_of(
-            ("srv/.wh.gone", b""),
-            ("srv/.wh.private", b""),
-            ("srv/replaced", directory(0o751, 202)),
-            ("srv/replaced/.wh..wh..opq", b""),
-            ("srv/replaced/sub/new", entry(owner=303)),
-            ("srv/replaced/twin", entry(tarfile.LNKTYPE, owner=303, to="srv/replaced/sub/new")),
-            ("here", symlink("data")),
-            ("data", directory(0o770, 101)),
-            ("here/.wh.link", b""),
-            (".wh.entrypoint.sh", b""),
-            (".wh..wh..opq", b""),
-        ),
-        tar_of(("srv/private/again", b"")),
-    ],
-    {"Env": ["PATH=/bin"]},
-)
 #: Lists the image in the working directory, as ``LISTING``.
 LIST = """
 ls -A | grep -e deleted -e entrypoint
@@ -65,6 +42,34 @@ srv/replaced/sub/new 644 303
 srv/replaced/twin 644 303
 2
 2"""
+
+
+@functools.cache
+def demanding_image():
+    """Whiteouts, an opaque directory, hard links and several users. The last layer brings a deleted directory back."""
+    return build(
+        [
+            base_layer(),
+            tar_of(
+                ("srv/private", directory(0o700, 202)), ("srv/private/old", b""), ("srv/replaced/sub", directory(0o700))
+            ),
+            tar_of(
+                ("srv/.wh.gone", b""),
+                ("srv/.wh.private", b""),
+                ("srv/replaced", directory(0o751, 202)),
+                ("srv/replaced/.wh..wh..opq", b""),
+                ("srv/replaced/sub/new", entry(owner=303)),
+                ("srv/replaced/twin", entry(tarfile.LNKTYPE, owner=303, to="srv/replaced/sub/new")),
+                ("here", symlink("data")),
+                ("data", directory(0o770, 101)),
+                ("here/.wh.link", b""),
+                (".wh.entrypoint.sh", b""),
+                (".wh..wh..opq", b""),
+            ),
+            tar_of(("srv/private/again", b"")),
+        ],
+        {"Env": ["PATH=/bin"]},
+    )
 
 
 @contextmanager
