@@ -22,6 +22,7 @@ pytest_plugins = [
     "tests.cleanlogs",
     "tests.cputime",
     "tests.deadlines",
+    "tests.diskpressure",
     "tests.handlererrors",
     "tests.hostile",
     "tests.interrupts",

@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 
+from minik8s.kubelet import options
 from tests.conftest import REPOSITORY
 
 HANGING = """
@@ -36,6 +37,14 @@ from hypothesis import given, strategies as st
 @given(st.integers(), st.text())
 def test_draws(number, text):
     print("drew", number, ascii(text))
+"""
+
+FAILING_ON_A_DISK = """
+from minik8s.componentbase.host import diskspace
+
+def test_fails():
+    diskspace.containing = lambda _: diskspace.Disk("/", 100 * 10**6, {free} * 10**6, True)
+    assert False
 """
 
 
@@ -110,3 +119,13 @@ def test_a_handler_error_fails_the_test_that_does_not_expect_it(tmp_path):
     output = _pytest(tmp_path, "tests.handlererrors", HANDLING)
     assert re.findall(r"^(?:FAILED|ERROR) test_it.py::(\w+)", output, re.MULTILINE) == ["test_survives"]
     assert "pods d/a: add handler failed" in output
+
+
+def test_failure_below_the_kubelets_disk_threshold_names_the_disk(tmp_path):
+    threshold = int(re.search(r"nodefs.available<(\d+)%", options._EVICTION_HARD)[1])
+    below = _pytest(tmp_path, "tests.diskpressure", FAILING_ON_A_DISK.format(free=threshold - 1))
+    assert f"(disk /: {threshold - 1} MB of 100 MB free)" in below
+    assert f"evict pods below {threshold}%" in below
+    at_threshold = _pytest(tmp_path, "tests.diskpressure", FAILING_ON_A_DISK.format(free=threshold))
+    assert "1 failed" in at_threshold
+    assert "disk pressure" not in at_threshold

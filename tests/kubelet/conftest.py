@@ -13,7 +13,9 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Config
 from minik8s.kubelet.component import Kubelet
+from minik8s.kubelet.node.machine import observe
 from minik8s.kubelet.options import read
+from minik8s.kubelet.thresholds import Observations
 from tests.apiserver.harness import ApiServer, Pki, Store
 from tests.kubelet.fake_runtime import FakeImages, FakeRuntime
 from tests.ports import free_port
@@ -40,6 +42,13 @@ def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
     finally:
         server.stop()
         store.stop()
+
+
+def _observe_empty_disk(root_dir: Path) -> Observations:
+    """Measure the machine, but report its disk as empty: on a nearly full one, the kubelet would reject every pod."""
+    found = observe(root_dir)
+    disk = {signal: size for signal, size in found.capacity.items() if signal.startswith(("nodefs.", "imagefs."))}
+    return Observations(found.available | disk, found.capacity)
 
 
 class Node:
@@ -74,7 +83,10 @@ class Node:
         client = Client(Config.load(options.kubeconfig))
         self._clients.append(client)
         # The test does not own this machine's network, so routes and packet filters must stay untouched.
-        with patch("minik8s.kubelet.component.netns.can_configure", return_value=False):
+        with (
+            patch("minik8s.kubelet.component.netns.can_configure", return_value=False),
+            patch("minik8s.kubelet.node.machine.observe", _observe_empty_disk),
+        ):
             self.kubelet = Kubelet(options, client, self.runtime, self.images, root=False)
         self._task = asyncio.create_task(self.kubelet.run())
         kubelet = self.kubelet

@@ -1,0 +1,26 @@
+"""A pytest plugin that names a nearly full disk as a cause of failures, which otherwise look like timeouts."""
+
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from minik8s.componentbase.host import diskspace
+
+#: The kubelet's default hard eviction threshold for ``nodefs.available``.
+THRESHOLD_PERCENT = 3
+_disks_at_failures: list[diskspace.Disk] = []
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    """Look at the time of the failure, because later teardowns free space."""
+    disk = diskspace.containing(Path(tempfile.gettempdir())) if report.failed else None
+    if disk is not None and disk.free * 100 < disk.size * THRESHOLD_PERCENT:
+        _disks_at_failures.append(disk)
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    if _disks_at_failures:
+        terminalreporter.section("disk pressure", red=True)
+        terminalreporter.line(f"Tests failed while little space was left ({_disks_at_failures[-1]}).")
+        terminalreporter.line(f"Kubelets evict pods below {THRESHOLD_PERCENT}%. Free some space, and run them again.")
