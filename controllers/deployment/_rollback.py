@@ -6,7 +6,7 @@ from typing import NamedTuple
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.deployment import revision, template
 
-_NUMBER = re.compile(r"[+-]?\d{1,18}", re.ASCII)
+_NUMBER = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 
 
 class Rollback(NamedTuple):

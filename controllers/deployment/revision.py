@@ -25,6 +25,7 @@ _NOT_COPIED = frozenset(
     }
 )
 _HISTORY_LENGTH = 2000
+_MAX_INT64 = 2**63 - 1
 
 
 def number_of(obj: ReadOnlyObject) -> int:
@@ -33,7 +34,9 @@ def number_of(obj: ReadOnlyObject) -> int:
 
 
 def _parse_int(text: str | None) -> int | None:
-    return int(text) if text and text.isascii() and text.isdigit() and len(text) <= 18 else None
+    if text and text.isascii() and text.isdigit() and len(text) <= 19 and int(text) <= _MAX_INT64:
+        return int(text)
+    return None
 
 
 def desired_replicas(replica_set: v1.ReplicaSet) -> int | None:

@@ -26,6 +26,7 @@ from minik8s.kubelet.volumes.plugin import VolumePlugin
 _PROTECTION = "kubernetes.io/pvc-protection"
 _LOCAL_PROVISIONER = "minik8s.io/local"
 _GID = "pv.beta.kubernetes.io/gid"
+_MAX_GROUP_ID = 2**31 - 1
 
 
 class ClaimError(Exception):
@@ -120,7 +121,8 @@ class ClaimVolumes:
         self._admit(pod, persistent_volume, is_held=volume["name"] in held_by_sandbox(pod))
         source = await self._set_up_persistent(pod, volume, claim, persistent_volume)
         group = meta.annotations(persistent_volume).get(_GID, "")
-        return replace(source, group=int(group)) if re.fullmatch("[0-9]{1,9}", group) else source
+        is_group_id = re.fullmatch("[0-9]{1,10}", group) and int(group) <= _MAX_GROUP_ID
+        return replace(source, group=int(group)) if is_group_id else source
 
     def _admit(self, pod: v1.Pod, volume: Object, *, is_held: bool) -> None:
         """Raise VolumeError if a PersistentVolume is another node's, or only another pod may use it.

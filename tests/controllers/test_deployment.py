@@ -8,6 +8,7 @@ import pytest
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment import revision, status, strategy, template
+from minik8s.controllers.deployment._rollback import requested_rollback
 from minik8s.controllers.deployment.plan import Plan, reconcile
 from minik8s.controllers.deployment.strategy import replicas_of
 from tests.controllers.objects import NOW, deployment, metadata, stamp
@@ -94,6 +95,30 @@ def test_the_first_step_creates_a_replica_set_of_full_size() -> None:
         "deployment.kubernetes.io/max-replicas": "4",
     }
     assert world.events == [f"Scaled up replica set web-{suffix} from 0 to 3"]
+
+
+@pytest.mark.parametrize(("edited", "following"), [(2**62, 2**62 + 1), (2**63 - 2, 2**63 - 1), (2**63, 1)])
+def test_revisions_have_64_bits(edited, following) -> None:
+    world = World(deployment())
+    world.roll(5)
+    (old,) = world.sets.values()
+    old["metadata"]["annotations"][revision.REVISION] = str(edited)
+    world.set_image("app:2")
+    world.step()
+    assert revision.number_of(world.deployment) == following
+
+
+def test_rollback_finds_a_revision_of_19_digits() -> None:
+    world = World(deployment())
+    world.roll(5)
+    (old,) = world.sets.values()
+    old["metadata"]["annotations"][revision.REVISION] = str(2**62)
+    world.set_image("app:2")
+    world.step()
+    world.deployment["metadata"]["annotations"][revision.ROLLBACK_TO] = str(2**62)
+    rollback = requested_rollback(world.deployment, list(world.sets.values()))
+    assert rollback is not None
+    assert _image(rollback.deployment) == _image(old)
 
 
 def test_finished_rollout_reports_completion_and_plans_no_more_writes() -> None:

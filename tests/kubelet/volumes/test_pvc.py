@@ -105,7 +105,10 @@ async def test_fs_group_keeps_the_setuid_bit_of_a_program(harness: Harness, tmp_
     assert (program.stat().st_gid, program.stat().st_mode & 0o7777) == (4711, 0o4770)
 
 
-@pytest.mark.parametrize(("annotation", "groups"), [("4321", [5, 4321]), ("0", [5, 0]), ("5", [5]), ("staff", [5])])
+@pytest.mark.parametrize(
+    ("annotation", "groups"),
+    [("4321", [5, 4321]), ("0", [5, 0]), ("5", [5]), ("staff", [5]), ("1000660000", [5, 1000660000])],
+)
 async def test_volumes_annotation_gives_the_pod_a_group(harness: Harness, tmp_path: Path, annotation, groups) -> None:
     of = bound(harness, local={"path": str(tmp_path)})
     of["spec"]["securityContext"] = {"supplementalGroups": [5]}
