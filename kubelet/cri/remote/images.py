@@ -255,7 +255,9 @@ class RemoteImages:
         full = parse(new).tagged
         if not full:
             raise RuntimeServiceError(f"{new} has no tag")
-        await self._ctr("images", "tag", "--force", name, full)
+        # ctr deletes a name before it creates it again. If that is the only one, the blobs may be collected meanwhile.
+        if name != full:
+            await self._ctr("images", "tag", "--force", name, full)
         return full
 
     async def _ctr(self, *arguments: str) -> str:

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -137,6 +138,12 @@ def test_podman_and_buildah_give_an_engine_one_name_and_if_it_can_take_that_only
         monkeypatch.setenv("CONTAINERS_STORAGE_CONF", str(tmp_path / "storage.conf"))
         monkeypatch.setenv("CONTAINERS_CONF", str(tmp_path / "containers.conf"))
         spec.save(home)
+        calls = tmp_path / "ctr-calls"
+        wrapper = tmp_path / "bin/ctr"
+        wrapper.parent.mkdir()
+        wrapper.write_text(f'#!/bin/sh\necho "$*" >>{calls}\nexec {shutil.which("ctr")} "$@"\n')
+        wrapper.chmod(0o755)
+        monkeypatch.setenv("PATH", str(wrapper.parent), prepend=os.pathsep)
         ids = []
         buildah = _builders.Buildah()
         podman = _builders.Podman()
@@ -155,6 +162,9 @@ def test_podman_and_buildah_give_an_engine_one_name_and_if_it_can_take_that_only
             assert (image_id not in ids) == bool(new_layers)
             ids.append(image_id)
             assert float(size) >= 0.5
+        if runtime == "containerd":  # tagging an image with its own name leaves its blobs unreferenced for a moment
+            assert "images import" in calls.read_text()
+            assert "images tag" not in calls.read_text()
         if runtime == "containerd":  # an export reads every blob, at the size that the manifest gives it
             ctr = ["ctr", "--address", spec.endpoint.removeprefix("unix://"), "--namespace=k8s.io", "images", "export"]
             assert images.run(home, "build", "--tag=shop:1", "--from=shop:1", "--to=/more", str(app)) == 0
