@@ -162,10 +162,11 @@ def test_podman_and_buildah_give_an_engine_one_name_and_if_it_can_take_that_only
             assert (image_id not in ids) == bool(new_layers)
             ids.append(image_id)
             assert float(size) >= 0.5
-        if runtime == "containerd":  # tagging an image with its own name leaves its blobs unreferenced for a moment
+        if runtime == "containerd":
+            # Tagging an image with its own name leaves its blobs unreferenced for a moment.
             assert "images import" in calls.read_text()
             assert "images tag" not in calls.read_text()
-        if runtime == "containerd":  # an export reads every blob, at the size that the manifest gives it
+            # An export reads every blob, at the size that the manifest gives it.
             ctr = ["ctr", "--address", spec.endpoint.removeprefix("unix://"), "--namespace=k8s.io", "images", "export"]
             assert images.run(home, "build", "--tag=shop:1", "--from=shop:1", "--to=/more", str(app)) == 0
             subprocess.run([*ctr, tmp_path / "whole.tar", "docker.io/library/shop:1"], check=True)
