@@ -14,7 +14,7 @@ import pytest
 from tests.e2e.running import ROOT
 
 #: The commit from which users upgrade. "Releasing" in CONTRIBUTING.md says when it moves.
-PREVIOUS_RELEASE = "7527c0b3f8f27c8a564952bfeacac4bd4bb88a34"
+PREVIOUS_RELEASE = "9d47211b5d76379927ad30a905fdd1c7d1c9d207"
 _BYTECODE = rf"__pycache__/\1.{sys.implementation.cache_tag}.pyc"
 
 
