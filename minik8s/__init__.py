@@ -8,15 +8,11 @@ The layout, which is explained only here:
 - Code imports both kinds alike, as ``minik8s.scheduler`` and ``minik8s.kubeclient``. For that, in a checkout, the
   lines below add the top of the repository to this package's search path.
 - mypy and editors do not run those lines, so :mod:`minik8s.checkout` shows them where the files are.
-
-The finder on the last line keeps the names of earlier releases working (:mod:`minik8s.compat`).
 """
 
 import os
 import sys
 from importlib.machinery import SOURCE_SUFFIXES, FileFinder, ModuleSpec, SourceFileLoader
-
-from minik8s.compat import RenameFinder
 
 #: The packages that a checkout has at its top level.
 TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy", "scheduler")
@@ -37,5 +33,3 @@ class _CheckoutFinder(FileFinder):
 if not os.path.isdir(os.path.join(__path__[0], TOP_LEVEL[0])):
     __path__.append(os.path.dirname(__path__[0]))
     sys.path_importer_cache[__path__[-1]] = _CheckoutFinder(__path__[-1], (SourceFileLoader, SOURCE_SUFFIXES))
-
-sys.meta_path.insert(0, RenameFinder())

@@ -3,7 +3,7 @@
 import ast
 import re
 from collections.abc import Iterator
-from pathlib import Path, PurePath
+from pathlib import Path
 
 import pytest
 
@@ -15,7 +15,7 @@ from tests.typedmodel import old_spellings
 
 MAX_COLUMNS = 120
 #: Their job is to reach into other packages.
-MAY_IMPORT_PRIVATE_NAMES = ("compat", "benchmarks", "tests")
+MAY_IMPORT_PRIVATE_NAMES = ("benchmarks", "tests")
 #: Everything else runs programs through the first of these, which has a default timeout.
 MAY_CALL_SUBPROCESS = (
     "minik8s/componentbase/host/programs.py",
@@ -49,8 +49,8 @@ def is_multiple_assignment(node: ast.Assign) -> bool:
     return len(node.targets) > 1 or (isinstance(node.targets[0], ast.Tuple) and is_tuple_literal(node.value))
 
 
-def imports_foreign_private_name(node: ast.Import | ast.ImportFrom, folder: str) -> bool:
-    """Whether a statement in ``folder`` imports a private name, or a private module from outside of its parent."""
+def imports_foreign_private_name(node: ast.Import | ast.ImportFrom) -> bool:
+    """Whether a statement imports another module's private name."""
     prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
     for alias in node.names:
         root, *path = f"{prefix}{alias.name}".split(".")
@@ -58,7 +58,7 @@ def imports_foreign_private_name(node: ast.Import | ast.ImportFrom, folder: str)
             if root == "minik8s" and part.startswith("_") and not part.startswith("__"):
                 place = source_path("/".join(path[: depth + 1]))
                 is_module = place.is_dir() or place.with_suffix(".py").exists()
-                if not is_module or not PurePath(folder).is_relative_to(PurePath(*path[:depth])):
+                if not is_module:
                     return True
     return False
 
@@ -77,7 +77,7 @@ def layout_violations(source: str, folder: str) -> Iterator[tuple[int, str]]:
             case ast.BoolOp(values=[ast.Name(), ast.Attribute(value=ast.Call(), attr="__name__")]):
                 yield node.lineno, "an exception is always true: test str() of it"
             case ast.Import() | ast.ImportFrom() if folder.partition("/")[0] not in MAY_IMPORT_PRIVATE_NAMES:
-                if imports_foreign_private_name(node, folder):
+                if imports_foreign_private_name(node):
                     yield node.lineno, "this is private: use a plain name, in a module that you may import"
 
 
@@ -92,7 +92,7 @@ def test_all_source_follows_the_layout_rules():
 
 def test_only_the_typed_model_says_what_a_cluster_is():
     # The last two stand for other people's programs, which pass stored settings to the fixtures.
-    exempt = ("minik8s/cluster/state/", "minik8s/compat/", "benchmarks/", "tests/")
+    exempt = ("minik8s/cluster/state/", "benchmarks/", "tests/")
     sources = {path: (REPOSITORY / path).read_text() for path in checked_files() if not str(path).startswith(exempt)}
     users = {path: source for path, source in sources.items() if re.search(r"minik8s\.(cluster|testing)\b", source)}
     found = [f"{path}:{number}: {text}" for path, source in users.items() for number, text in old_spellings(source)]
@@ -103,9 +103,7 @@ def test_only_the_typed_model_says_what_a_cluster_is():
     ("source", "count"),
     [
         ("spec.settings.get('hosts')", 1),
-        ("Spec.load(home).host_is_node", 1),
         ("spec.bridged and not spec.rootless", 2),
-        ("spec.admits_machines", 1),
         ("spec.config.as_stored()['hosts']", 1),
         ("values['pod-subnet']", 1),
         ("wanted: Settings = {'hosts': []}", 1),

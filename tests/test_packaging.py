@@ -55,7 +55,6 @@ def test_the_wheel_adds_one_name_and_holds_every_folder(wheel: Path) -> None:
     assert {name.split("/")[0] for name in names if ".dist-info/" not in name} == {"minik8s"}
     assert {name.split("/")[1] for name in names if name.count("/") > 1 and ".dist-info/" not in name} == {*OUR_FOLDERS}
     assert "minik8s/apiserver/openapi/descriptions.NOTICE" in names
-    assert any(name.startswith("minik8s/compat/renames/") for name in names)
     page = {str(file.relative_to(REPOSITORY)) for file in REPOSITORY.glob("minik8s/addons/dashboard/page/**/*.*")}
     assert "minik8s/addons/dashboard/page/index.html" in page
     assert page <= set(names)

@@ -1,18 +1,13 @@
-"""Finds code that asks what a cluster is in the old ways: by a stored key, or by a boolean of ``Modes``.
-
-Both remain for other people's programs. Ours use ``spec.config`` and the variants.
-"""
+"""Finds code that asks what a cluster is by a stored key, and not through ``spec.config`` or the variants."""
 
 import ast
 from collections.abc import Iterator
 
 from minik8s.cluster.state.settings import Settings
-from minik8s.compat.legacy.modes import Modes
 
 _STORED_FIELDS = {"settings", "bridged", "rootless"}
-_OLD_NAMES = _STORED_FIELDS | {name for name, member in vars(Modes).items() if isinstance(member, property)}
 #: The usual spellings of attributes that have such a name on another type.
-_NAMESAKES = {"role.admits_machines", "plane.bridged", "held.settings", "record.settings"}
+_NAMESAKES = {"plane.bridged", "held.settings", "record.settings"}
 #: The keys that are no ordinary words.
 _DISTINCT_KEYS = {key for key in Settings.__annotations__ if "-" in key}
 _CONSTRUCTORS = {"Spec", "UpOptions", "replace"}
@@ -34,7 +29,7 @@ def old_spellings(source: str) -> Iterator[tuple[int, str]]:
     functions = {node.func for node in nodes if isinstance(node, ast.Call)}
     for node in nodes:
         match node:
-            case ast.Attribute(attr=name) if name in _OLD_NAMES and node not in functions:
+            case ast.Attribute(attr=name) if name in _STORED_FIELDS and node not in functions:
                 if f"{_last_name(node.value)}.{name}" not in _NAMESAKES:
                     yield node.lineno, ast.unparse(node)
             case ast.Attribute(value=owner) | ast.Subscript(value=owner) if _last_name(owner) == "as_stored":

@@ -532,10 +532,6 @@ def _execute(target: Target, request: Request, result: Result, result_file: str 
 
 def main(argv: list[str] | None = None) -> int:
     argv = sys.argv[1:] if argv is None else argv
-    if not argv or not argv[0].startswith("["):
-        from minik8s.compat.legacy import images
-
-        return images.main(argv, _execute)
     target, request, result_file = requests.decode(argv[0])
     return _execute(target, request, Result(), result_file)
 

@@ -8,7 +8,6 @@ PACKAGES = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "minik8s"
 ALLOWED = (
     "minik8s/componentbase/formats/reader/",
     "minik8s/componentbase/formats/yamlwriter.py",  # only writes
-    "minik8s/compat/legacy/yamlvalues.py",  # a released loader class that calls the reader
     "minik8s/apimachinery/schema/gotypes.py",  # a maintainer's script that reads upstream's source tree
 )
 IMPORT = re.compile(r"^\s*(?:import|from) (?:yaml|ruamel)\b", re.MULTILINE)

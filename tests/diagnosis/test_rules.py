@@ -3,7 +3,12 @@
 import pytest
 
 from minik8s.apimachinery import meta, nodeverdicts
-from minik8s.diagnosis import Diagnosis, Finding, Ref, conditions, nodes, pods, scheduling, services, workloads
+from minik8s.diagnosis import Diagnosis, Finding, Ref, pods, workloads
+from minik8s.diagnosis._facts.cluster import Node, Other
+from minik8s.diagnosis._facts.network import Backends
+from minik8s.diagnosis._facts.pods import Pod
+from minik8s.diagnosis._facts.store import Facts
+from minik8s.diagnosis._ranking import judge
 from minik8s.scheduler.diagnosis import FitError
 from minik8s.scheduler.framework import Rejection
 
@@ -29,8 +34,9 @@ def text(*findings):
 def unschedulable(failure, names, *, annotations=None, node_objects=(), condition=""):
     """Return the text for a pod about which the scheduler has reported this failure."""
     event = {"metadata": {"annotations": annotations or failure.annotations(names)}, "message": str(failure)}
-    finding = Finding.about(obj(), "Unschedulable", condition or str(failure))
-    return text(scheduling.explained(finding, obj(spec={"containers": []}), [event], list(node_objects)))
+    scheduled = {"type": "PodScheduled", "status": "False", "message": condition or str(failure)}
+    pod = obj(spec={"containers": []}, phase="Pending", conditions=[scheduled])
+    return text(*judge(Pod(Facts.given(0, pod, [event], Node=list(node_objects)), pod), "unschedulable"))
 
 
 def test_thousands_of_nodes_are_summarized_and_the_odd_ones_named():
@@ -96,7 +102,11 @@ def test_why_explains_a_command_that_exits_under_restart_policy_always():
 )
 def test_why_names_pods_that_nearly_match_a_selector(labels, hint):
     service = obj("Service", spec={"selector": {"app": "web", "tier": "front"}})
-    assert hint in text(services.no_matching_pods(service, [{"metadata": {"name": "p", "labels": labels}}]))
+    facts = Facts.given(0, service, Pod=[{"metadata": {"name": "p", "labels": labels}, "spec": {}}])
+    backends = Backends.at(facts, service)
+    backends.pods = []
+    backends.slices = []
+    assert hint in text(*judge(backends, "selects_no_pod"))
 
 
 def test_a_partitioned_statefulset_update_is_no_fault():
@@ -108,7 +118,7 @@ def test_a_partitioned_statefulset_update_is_no_fault():
 
 def test_why_reports_a_silent_node_and_its_pressure_conditions():
     reported = [{"type": "Ready", "status": "Unknown"}, {"type": "DiskPressure", "status": "True"}]
-    found = nodes.findings(obj("Node", conditions=reported))
+    found = judge(Node(Facts.given(), obj("Node", conditions=reported)), "node_not_ready", "node_pressure")
     assert [finding.reason for finding in found] == ["NodeStatusUnknown", "DiskPressure"]
 
 
@@ -137,7 +147,8 @@ def test_why_handles_conditions_of_any_kind_and_shape(status, reasons):
         "metadata": {"name": "s", "generation": 2},
         "status": status,
     }
-    assert [finding.reason for finding in conditions.findings(custom, [], NOW)] == reasons
+    found = judge(Other(Facts.given(NOW, custom, []), custom), "bad_condition", "status_lags", "last_event_warns")
+    assert [finding.reason for finding in found] == reasons
 
 
 def test_untrusted_text_cannot_control_the_terminal_or_the_shell():

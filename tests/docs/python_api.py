@@ -18,8 +18,8 @@ INTRODUCTION = """# Python API
 
 <!-- fmt:off -->
 
-Build on the names on this page. Other modules are the components' internals: their released names \
-[keep working](../user/upgrades.md#what-stays-compatible), but they are not designed for use from outside.
+Build on the names on this page: they [keep working](../user/upgrades.md#what-stays-compatible). \
+Other modules are the components' internals, and can change in any release.
 
 A Kubernetes object is a plain dictionary, which the signatures call `Object`. \
 The client and the informers call it `ObjectT`: annotate one as `Informer[v1.Pod]`, with `v1` from \

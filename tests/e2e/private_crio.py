@@ -14,6 +14,7 @@ from pathlib import Path
 
 from minik8s.componentbase.host import trees
 from minik8s.kubelet.cri.remote import images
+from tests import imagecommand
 from tests.waiting import eventually
 
 BINARY = os.environ.get("MK8S_TEST_CRIO", "")
@@ -62,8 +63,8 @@ class PrivateCrio:
         with tempfile.NamedTemporaryFile() as archive:
             images._write_pause(archive.file)
             archive.flush()
-            command = [sys.executable, "-m", "minik8s.kubelet.cri.imagecommand", f"--engine={self.endpoint}"]
-            subprocess.run([*command, "load", f"--tag={name}", archive.name], check=True)
+            load = imagecommand.command(f"--engine={self.endpoint}", "load", f"--tag={name}", archive.name)
+            subprocess.run(load, check=True)
 
     def containers(self):
         """Return the containers and sandboxes in its storage."""

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from minik8s.cluster import pki
 from minik8s.cluster.planning.plan import plan
-from minik8s.cluster.providers.compose import pki
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster

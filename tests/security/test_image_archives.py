@@ -45,7 +45,7 @@ def test_archive_entry_names_cannot_reach_host_files(
 
 
 def test_oci_layout_symlinks_cannot_read_host_files(tmp_path: Path) -> None:
-    from minik8s.kubelet.cri.imagecommand import main
+    from tests.imagecommand import main
 
     secret = tmp_path / "secret"
     secret.write_text("{}")
@@ -58,7 +58,7 @@ def test_oci_layout_symlinks_cannot_read_host_files(tmp_path: Path) -> None:
 
 
 def test_oci_layout_cannot_reference_files_outside_itself(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    from minik8s.kubelet.cri.imagecommand import main
+    from tests.imagecommand import main
 
     (tmp_path / "secret").write_bytes(tar_of(("f", b"x")))
     files = docker_files((image(), ["shop:1"]), Layers=["../secret"], Config="../config")

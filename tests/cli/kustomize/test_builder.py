@@ -2,9 +2,8 @@
 
 import pytest
 
-from minik8s.cli.kustomize import builder
+from minik8s.cli.kustomize import builder, spec
 from minik8s.cli.util.errors import CliError
-from minik8s.compat.legacy import cli
 from tests.cli.kustomize.conftest import build, write
 
 RBAC = "rbac.authorization.k8s.io"
@@ -192,7 +191,7 @@ def test_local_config_feeds_replacements_and_is_left_out(tmp_path):
 @pytest.mark.parametrize(
     ("text", "feature"),
     [
-        *[(f"{field}: [x]", f"'{field}'") for field in sorted(cli.UNSUPPORTED)],
+        *[(f"{field}: [x]", f"'{field}'") for field in sorted(spec.UNSUPPORTED)],
         ("resources: [https://example.test/a.yaml]", "remote files"),
         ("components: ['git@example.test:a/b']", "remote files"),
     ],
@@ -248,17 +247,3 @@ def test_an_invalid_kustomization_is_an_error_that_names_the_cause(tmp_path, tex
 def test_an_invalid_resource_is_an_error_with_its_file_and_line(tmp_path, text, message):
     with pytest.raises(CliError, match=f"all.yaml: {message}"):
         build(tmp_path, {}, text)
-
-
-def test_legacy_kustomization_functions_work_on_plain_objects():
-    made = cli.generated("ConfigMap", {"name": "c", "files": ["k"]}, {}, lambda path: b"v")
-    assert made == obj("ConfigMap", "c", data={"k": "v"})
-    assert cli.digest(obj("ConfigMap", "g")) == "6ct58987ht"
-    changed = deployment(image="a:1", envFrom=[{"configMapRef": {"name": "c"}}])
-    cli.rename_references(changed, {("ConfigMap", "c"): "d"})
-    cli.set_image(changed, {"name": "a", "newTag": "2"})
-    cli.add_labels(changed, {"k": "v"}, selectors=False, templates=True)
-    cli.add_annotations(changed, {"n": "1"})
-    assert container(changed) == {"name": "app", "image": "a:2", "envFrom": [{"configMapRef": {"name": "d"}}]}
-    assert changed["spec"]["template"]["metadata"] == {"labels": {"k": "v"}, "annotations": {"n": "1"}}
-    assert cli.rank(made) < cli.rank(changed)

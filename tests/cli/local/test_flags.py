@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.cli.cmd import apply
 from minik8s.cli.local import joined_node, lifecycle
 from minik8s.cli.root import run
 from minik8s.cli.table import find
@@ -92,7 +91,6 @@ def test_a_kuberc_does_not_change_the_apply_of_up(tmp_path, monkeypatch):
     strategies = []
     monkeypatch.setattr("minik8s.cli.util.session.execute", lambda _, options: strategies.append(options.dry_run))
     mk8s("apply -f app.yaml")
-    apply.main(["-f", "app.yaml"])
     result = SimpleNamespace(home=Home("default", tmp_path))
     lifecycle.apply_and_wait(SimpleNamespace(filename=["app.yaml"], wait=False), result, None, None)
-    assert strategies == ["client", "none", "none"]
+    assert strategies == ["client", "none"]

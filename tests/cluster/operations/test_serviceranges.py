@@ -6,14 +6,13 @@ import re
 import pytest
 from cryptography import x509
 
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, pki
 from minik8s.cluster.host.networking import packetfilter
 from minik8s.cluster.operations._phases import serviceranges
 from minik8s.cluster.planning.config import podnetwork
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose import pki
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.planning.config.files import read
@@ -92,7 +91,7 @@ def test_compose_certifies_the_range_and_refuses_another_with_the_line_that_mend
     certificate = x509.load_pem_x509_certificate((tmp_path / "components/apiserver-0/apiserver.crt").read_bytes())
     assert "172.20.8.1" in str(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName))
     monkeypatch.delenv("MK8S_SERVICE_CIDR")
-    assert pki.main(json.loads((tmp_path / pki.ARGUMENTS).read_text())) == 0, "as a renewal does"
+    assert pki.main(json.loads((tmp_path / pki.PKI_ARGUMENTS).read_text())) == 0, "as a renewal does"
     assert pki.main(arguments) == 1
     monkeypatch.setenv(*re.search(r"\.env: (\w+)=(\S+)", capsys.readouterr().err).groups())
     assert pki.main(arguments) == 0

@@ -35,7 +35,6 @@ def test_a_clones_home_finds_the_journals_of_the_previous_release(tmp_path, clon
     home.unverified_workloads.touch()
 
     assert home.has_cluster()
-    assert home.is_external  # its released name
     assert not home.directory_only().has_cluster()
     assert home.unverified_workloads.parent == folder
     assert home.journals() == {"rotate-ca": ours}
@@ -51,5 +50,5 @@ def test_a_cluster_in_the_directory_has_precedence_over_the_clones(tmp_path, clo
     inventory.record(home)
 
     assert not home.clone
-    assert inventory.is_cluster(home)  # the released name of is_marked
+    assert home.is_marked()
     assert home.journal("upgrade") == home.run / "operation-upgrade.json"

@@ -254,13 +254,3 @@ def test_proxy_mode_of_a_newer_version_is_refused() -> None:
 def test_spec_from_before_the_field_nftables_keeps_its_mode(iptables, mode):
     spec = Spec.from_dict({"name": "earlier", "bridged": True, "iptables": iptables})
     assert spec.proxy_mode.name == mode
-
-
-def test_the_released_booleans_still_answer() -> None:
-    from minik8s.cluster.planning.options import UpOptions
-    from minik8s.cluster.state.spec import Modes
-
-    for configured in (Spec("demo", settings={"subnet": "10.1.0.0/16"}), UpOptions(settings={"subnet": "10.1.0.0/16"})):
-        assert isinstance(configured, Modes)
-        assert configured.has_custom_subnet is True
-        assert configured.admits_machines is False

@@ -3,7 +3,7 @@
 import random
 
 from minik8s.etcd_raft.client import Compare, op_delete, op_get, op_put
-from minik8s.etcd_raft.mvcc import txn, wire
+from minik8s.etcd_raft.mvcc import wire
 from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server.apply import State
@@ -23,13 +23,13 @@ def test_conditional_put_succeeds_only_at_the_keys_revision(tmp_path):
         expected = chance.choice([0, revisions.get(key, 1), state.store.revision])
         compare = Compare.mod_revision(key, "=", expected)
         request = pb.TxnRequest(compare=[compare], success=[op_put(key, b"%d" % number)], failure=[op_get(key)])
-        assert txn.is_swap(request)
         applied = state.keys.txn(request)
-        succeeded = pb.TxnResponse.FromString(applied.body).succeeded
+        response = pb.TxnResponse.FromString(applied.body)
+        succeeded = response.succeeded
         assert succeeded == bool(applied.changes) == (expected == revisions.get(key, 0))
         outcomes.add(succeeded)
         if succeeded:
-            assert applied.body == wire.swap_body(applied.revision)
+            assert response.responses[0].response_put.header.revision == applied.revision
             revisions[key] = applied.revision
     assert outcomes == {True, False}
     state.backend.close()
@@ -37,6 +37,7 @@ def test_conditional_put_succeeds_only_at_the_keys_revision(tmp_path):
 
 def test_compare_and_swap_response_is_well_formed_at_every_revision_size():
     for bits in range(63):
-        response = pb.TxnResponse.FromString(wire.swap_body(1 << bits))
+        put = wire.nested(0x12, wire.revision_header(1 << bits))
+        response = pb.TxnResponse.FromString(wire.txn_body(True, [put]))
         assert response.succeeded
         assert response.responses[0].response_put.header.revision == 1 << bits

@@ -21,7 +21,6 @@ from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.containerd import purge as containerd
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.docker import purge as docker
-from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.cri.native.places import state_directory
 from minik8s.kubelet.cri.native.purge import marked_processes, purge
 from minik8s.kubelet.cri.remote import logs
@@ -39,6 +38,7 @@ from minik8s.kubelet.criapi import (
     RuntimeService,
 )
 from minik8s.kubelet.images import folder
+from tests.imagecommand import main as images
 from tests.waiting import eventually, eventually_async
 
 IMAGE = "mk8s.local/host"
@@ -160,7 +160,7 @@ def busybox(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @dataclass
 class Engine:
-    """``place`` is where its images are, as a flag of ``minik8s.kubelet.cri.imagecommand``; ``purge`` removes what a node left."""
+    """``place`` is where its images are, as a flag of ``tests.imagecommand``; ``purge`` removes what a node left."""
 
     endpoint: str
     place: str

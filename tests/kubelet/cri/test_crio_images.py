@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.host import hostchecks
-from minik8s.kubelet.cri.imagecommand import main
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.images import PAUSE, RemoteImages
 from minik8s.kubelet.images import hostimage
+from tests.imagecommand import main
 from tests.kubelet.cri.crio_images import serving
 from tests.kubelet.images.archives import FULL, docker_files, layout, packed
 from tests.kubelet.images.registry_server import build, tar_of

@@ -3,16 +3,16 @@
 import asyncio
 import io
 import os
-import sys
 
 import pytest
 
 from minik8s.componentbase.host import programs
-from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.cri.remote.images import RemoteImages
 from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
 from minik8s.kubelet.images.hostfollower import HostFollower
+from tests import imagecommand
+from tests.imagecommand import main as images
 from tests.kubelet.cri.conftest import BUSYBOX, IMAGE, RUNTIMES
 from tests.kubelet.images.archives import docker_files, packed
 from tests.kubelet.images.registry_server import build, tar_of
@@ -143,7 +143,7 @@ async def test_an_engine_loads_an_archive_from_a_pipe(node, tmp_path):
     (tmp_path / "root/file").write_text(name)
     archive = io.BytesIO()
     folder.write(tmp_path / "root", name, folder.Settings(), archive)
-    command = [sys.executable, "-m", "minik8s.kubelet.cri.imagecommand", node.engine.place, "load", "/dev/stdin"]
+    command = imagecommand.command(node.engine.place, "load", "/dev/stdin")
     result = await programs.run_async(command, stdin=archive.getvalue())
     assert result.output == f"loaded {name}\n", result.errors
     await node.images.remove_image(name)

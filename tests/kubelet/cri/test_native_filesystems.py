@@ -5,8 +5,8 @@ import contextlib
 
 import pytest
 
-from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.criapi import Mount
+from tests.imagecommand import main as images
 from tests.kubelet.images.archives import docker_files, packed
 from tests.kubelet.images.filesystems import FUSE, FUSE_OVERLAYFS, LIST, LISTING, demanding_image, mounted
 from tests.kubelet.images.registry_server import build, tar_of

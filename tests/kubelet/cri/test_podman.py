@@ -7,9 +7,9 @@ import pytest
 
 from minik8s.kubelet.cri.docker import _watcher
 from minik8s.kubelet.cri.docker.purge import purge
-from minik8s.kubelet.cri.imagecommand import main as images
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import ContainerState, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
+from tests.imagecommand import main as images
 from tests.kubelet.cri import contract
 from tests.kubelet.cri.conftest import Engine
 from tests.podman import podman_service

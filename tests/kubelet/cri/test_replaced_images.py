@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.imagecommand import main
+from tests.imagecommand import main
 from tests.kubelet.cri.conftest import AnyNode
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("busybox")]

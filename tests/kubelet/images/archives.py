@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubelet.cri.imagecommand import main
+from tests.imagecommand import main
 from tests.kubelet.images.registry_server import BuiltImage, digest_of, tar_of
 
 REF, FULL = "org.opencontainers.image.ref.name", "io.containerd.image.name"

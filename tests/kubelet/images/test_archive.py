@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.imagecommand import main
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import RuntimeServiceError
+from tests.imagecommand import main
 from tests.kubelet.cri import conftest as cri
 from tests.kubelet.images.archives import FULL, REF, docker_files, layout, load, packed
 from tests.kubelet.images.registry_server import build, digest_of, tar_of

@@ -7,10 +7,10 @@ import tarfile
 
 import pytest
 
-from minik8s.kubelet.cri.imagecommand import main
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
 from minik8s.kubelet.cri.native.imagestore import cachecommand
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from tests.imagecommand import main
 from tests.kubelet.images import sharing
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 

@@ -4,7 +4,7 @@ from unittest import mock
 
 from minik8s.kubelet.criapi import Image, Mount, RuntimeServiceError
 from minik8s.kubelet.images.gc import ImageGCManager, oldest
-from minik8s.kubelet.node.machine import Room
+from minik8s.kubelet.thresholds import Observations
 from tests.kubelet.fake_runtime import FakeImages, FakeRuntime
 
 MI = 1 << 20
@@ -26,16 +26,16 @@ async def test_image_gc_frees_disk_down_to_the_low_threshold() -> None:
     images, runtime = FakeImages(), FakeRuntime()
     images.present = {i.id: i for i in (image("a"), image("b"), image("c"), image("loaded", pinned=True))}
 
-    def room() -> Room:
+    def room() -> Observations:
         """A disk of 100 MiB, of which others take 50."""
         left = 50 * MI - sum(i.size for i in images.present.values())
-        return Room({"nodefs.available": left}, {"nodefs.available": 100 * MI})
+        return Observations({"nodefs.available": left}, {"nodefs.available": 100 * MI})
 
-    assert await ImageGCManager(runtime, images, room, high=95, low=70, youngest=0).collect() == 0
-    assert await ImageGCManager(runtime, images, room, high=90, low=70, youngest=60).collect() == 0, "all are too young"
-    assert await ImageGCManager(runtime, images, room, high=90, low=70, youngest=0).collect() == 20 * MI
+    assert await ImageGCManager(runtime, images, room, high=95, low=70, min_age=0).collect() == 0
+    assert await ImageGCManager(runtime, images, room, high=90, low=70, min_age=60).collect() == 0, "all are too young"
+    assert await ImageGCManager(runtime, images, room, high=90, low=70, min_age=0).collect() == 20 * MI
     assert len(images.present) == 2
-    assert await ImageGCManager(runtime, images, room, high=100, low=80, youngest=0).free_all() == 10 * MI
+    assert await ImageGCManager(runtime, images, room, high=100, low=80, min_age=0).free_all() == 10 * MI
     assert [i.repo_tags[0] for i in images.present.values()] == ["loaded"]
 
 
@@ -57,9 +57,9 @@ async def test_layers_that_no_cluster_needs_go_before_any_image() -> None:
 
     images = FakeImages()
     images.present = {"sha256:a": image("a")}
-    full = Room({"nodefs.available": 0}, {"nodefs.available": 100 * MI})
+    full = Observations({"nodefs.available": 0}, {"nodefs.available": 100 * MI})
     for free in (ImageGCManager.collect, ImageGCManager.free_all):
-        assert await free(ImageGCManager(Runtime(), images, lambda: full, high=90, low=70, youngest=0)) == 40 * MI
+        assert await free(ImageGCManager(Runtime(), images, lambda: full, high=90, low=70, min_age=0)) == 40 * MI
     assert len(images.present) == 1
 
 
@@ -76,7 +76,7 @@ async def test_an_image_volume_stays_and_a_failed_removal_stops_no_other() -> No
 
 
 async def test_a_collection_that_frees_too_little_warns_and_a_second_one_counts_as_failed() -> None:
-    full = Room({"nodefs.available": 5 * MI}, {"nodefs.available": 100 * MI})
+    full = Observations({"nodefs.available": 5 * MI}, {"nodefs.available": 100 * MI})
     record = mock.Mock()
     collector = ImageGCManager(FakeRuntime(), FakeImages(), lambda: full, 90, 70, 0, record)
     await collector.collect()

@@ -14,7 +14,8 @@ import pytest
 
 from minik8s._images.manifest import Blob, manifest
 from minik8s._images.references import parse
-from minik8s.cluster.providers.compose.pki import Pki, Request
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.planning.parts import Request
 from minik8s.componentbase.auth import truststore
 from minik8s.kubelet.cri.native.imagestore import registry
 from minik8s.kubelet.cri.native.imagestore.registry import Registry

@@ -72,8 +72,7 @@ class IngressRule:
         if settings.session_cookie:
             cookies = request.headers.get(b"cookie", b"")
             backend, set_cookie = settings.session_cookie.session(backend, cookies, self.cookie_path, https=head.secure)
-        # _make bypasses the constructor, which minik8s.compat wraps; this runs for every request.
-        return RouteAction._make((backend, refusal, host, url, changes, cors + set_cookie, None, proxying))
+        return RouteAction(backend, refusal, host, url, changes, cors + set_cookie, None, proxying)
 
     def _direct_response(self, request: Request, head: Head) -> DirectResponse | None:
         """Return the redirect or error that the request gets before authentication, if any."""

@@ -100,8 +100,6 @@ class Match:
             and all(_passes(request.parameters.get(name), test) for name, test in self.parameters)
         )
 
-    meets = matches  # the released name, which minik8s.compat wraps so that requests do not pay for that
-
     def _matches_path(self, path: bytes) -> bool:
         if self.pattern is not None:
             return bool(self.pattern(path))

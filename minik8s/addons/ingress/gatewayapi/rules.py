@@ -63,10 +63,7 @@ class Rule:
         host = self.rewrite.get("hostname", "").encode() or request.authority
         url = _with_query(_new_path(self.rewrite.get("path"), request, match), request) or request.url
         changes = (self.request + choice.request, self.response + choice.response)
-        # _make bypasses the constructor, which minik8s.compat wraps; this runs for every request.
-        return RouteAction._make((backend, _NO_BACKEND, host, url, *changes, self.timeout, DEFAULT_PROXYING))
-
-    way = action  # the released name, which minik8s.compat wraps so that requests do not pay for that
+        return RouteAction(backend, _NO_BACKEND, host, url, *changes, self.timeout, DEFAULT_PROXYING)
 
     def _choose(self) -> WeightedBackend | None:
         """Pick a backend at random by weight. Return None if all weights are zero."""

@@ -12,14 +12,13 @@ from typing import Any
 
 import orjson
 
+from minik8s.cluster.certs import PKI_ARGUMENTS
 from minik8s.cluster.providers.compose._containers import SERVICE, engine, run_once, services
 from minik8s.componentbase import clocksteps
 from minik8s.componentbase.host import statefile
 
 #: Where ``admin`` mounts the volume of ``pki``.
 FOLDER = Path("/mnt/pki")
-#: In that volume. Each successful run writes it, so its date is that of the last check.
-ARGUMENTS = "arguments.json"
 _DAY = 86_400
 _RETRY_SECONDS = 300
 
@@ -32,7 +31,7 @@ async def run(unfinished: Path) -> None:
     while True:
         await asyncio.sleep(clocksteps.PERIOD)
         try:
-            is_recent = 0 <= time.time() - (FOLDER / ARGUMENTS).stat().st_mtime < _DAY
+            is_recent = 0 <= time.time() - (FOLDER / PKI_ARGUMENTS).stat().st_mtime < _DAY
             if not unfinished.exists():
                 if is_recent:
                     continue
@@ -56,7 +55,7 @@ def _renew(previous_authorities: bytes) -> None:
         volumes = {name: _volume(entry, "/pki") for name, entry in entries.items()}
         binds = [f"{_volume(admin, str(FOLDER))}:/pki"]
         binds += [f"{volume}:/pki/components/{name}" for name, volume in volumes.items() if volume]
-        command = ["python", "-m", "minik8s.cluster.pki", *orjson.loads((FOLDER / ARGUMENTS).read_bytes())]
+        command = ["python", "-m", "minik8s.cluster.pki", *orjson.loads((FOLDER / PKI_ARGUMENTS).read_bytes())]
         print(run_once(api, admin["Config"]["Image"], command, {"Binds": binds}), flush=True)
         if _authorities() == previous_authorities:
             return

@@ -5,13 +5,13 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, pki
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
-from minik8s.cluster.providers.compose import pki, provision, toolbox
+from minik8s.cluster.providers.compose import provision, toolbox
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.providers.orchestration import Restore, Volumes
 from minik8s.cluster.state import inventory, selection

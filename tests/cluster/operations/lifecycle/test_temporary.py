@@ -16,11 +16,11 @@ pytestmark = pytest.mark.cluster
 #: Starts a temporary cluster, prints its pids and sleeps.
 WANT = """
 import sys, time
-from minik8s.cluster import temporary
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.operations.lifecycle import temporary
+from minik8s.cluster.state import pidfile
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.operations.lifecycle.up import Wish
-found = temporary.start(Wish(nodes=0), Progress(quiet=True))
+from minik8s.cluster.operations.lifecycle.up import UpOptions
+found = temporary.start(UpOptions(nodes=0), Progress(quiet=True))
 pids = [pidfile.load(file).pid for file in found.home.run.glob("*.pid")]
 print(found.kept.keeper.pid, *pids, flush=True)
 time.sleep(1000)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s._images import requests
 from minik8s._images.requests import Build, Remove, Result
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.nodes import _builders, _imagecopies, images
@@ -97,7 +98,10 @@ def test_the_engine_that_runs_the_pods_needs_no_copy_and_keeps_no_old_build(tmp_
         assert "use this engine and have it already" in capfd.readouterr().out
 
         # This engine keeps its images in containerd, and so takes no archive that omits layers.
-        assert images.run(home, "build", "--tag=more:1", "--from=shop:1", "--to=/more", str(tmp_path / "app")) == 0
+        assert (
+            images.submit(home, requests.Build(folder=str(tmp_path / "app"), tag="more:1", base="shop:1", to="/more"))
+            == 0
+        )
         count = ["docker", "inspect", "--format={{len .RootFS.Layers}}", "more:1"]
         assert subprocess.check_output(count, text=True) == "2\n"
 
@@ -155,7 +159,7 @@ def test_podman_and_buildah_give_an_engine_one_name_and_if_it_can_take_that_only
             if runtime == "containerd" or (runtime == "classic docker" and new_layers == 1):
                 assert f"copying {new_layers} of 2 layers" in capfd.readouterr().err
             capfd.readouterr()
-            assert images.run(home, "ls") == 0
+            assert images.submit(home, requests.List()) == 0
             [row] = capfd.readouterr().out.splitlines()[1:]
             name, image_id, size, _unit = row.split()
             assert name.removeprefix("docker.io/library/") == "shop:1"
@@ -168,7 +172,7 @@ def test_podman_and_buildah_give_an_engine_one_name_and_if_it_can_take_that_only
             assert "images tag" not in calls.read_text()
             # An export reads every blob, at the size that the manifest gives it.
             ctr = ["ctr", "--address", spec.endpoint.removeprefix("unix://"), "--namespace=k8s.io", "images", "export"]
-            assert images.run(home, "build", "--tag=shop:1", "--from=shop:1", "--to=/more", str(app)) == 0
+            assert images.submit(home, requests.Build(folder=str(app), tag="shop:1", base="shop:1", to="/more")) == 0
             subprocess.run([*ctr, tmp_path / "whole.tar", "docker.io/library/shop:1"], check=True)
             assert (tmp_path / "whole.tar").stat().st_size > 1_000_000
 
@@ -223,7 +227,7 @@ def test_an_image_that_docker_saves_by_its_id_has_its_tag_in_another_engine(tmp_
                 with images.building(home, str(tmp_path / "app"), "shop:1", []) as code:
                     assert code == 0
                 capfd.readouterr()
-                assert images.run(home, "ls") == 0
+                assert images.submit(home, requests.List()) == 0
                 [row] = capfd.readouterr().out.splitlines()[1:]
                 assert row.split()[0].removeprefix("docker.io/library/") == "shop:1"
 
@@ -251,24 +255,6 @@ def test_every_machine_gets_the_directory_as_it_was_first_packed(home, tmp_path,
     [image] = result.loaded
     assert shared == [([image.name], image.digests[0].removeprefix("sha256:") + ".json")]
     assert not list(home.path.glob(".image.*"))
-
-
-def test_the_released_way_to_run_a_command_line_still_works(home, tmp_path, capfd) -> None:
-    app = tmp_path / os.fsdecode(b"not UTF-8 \xff")
-    app.mkdir()
-    loaded = []
-    assert images.store_flags(home) == [f"--store={home.path}/nodes/.images"]
-    assert images.run(home, "build", "--tag=shop:1", "--cmd=a", "--cmd=b", "--", str(app), loaded=loaded) == 0
-    assert [image.name for image in loaded] == ["docker.io/library/shop:1"]
-    store = ImageStore(str(home.path / "nodes/.images"))
-    config, [diff_id] = store.contents(loaded[0].digests[0])
-    assert config["Cmd"] == ["a", "b"]
-    capfd.readouterr()
-    assert images.run(home, "held", diff_id, "sha256:" + "0" * 64) == 0
-    assert capfd.readouterr().out == f"{diff_id}\n"
-    assert images.run(home, f"--record={tmp_path}/names", "rm", "shop:1") == 0
-    assert (tmp_path / "names").read_text() == "docker.io/library/shop:1\n"
-    assert images.run(home, "rm") == 2
 
 
 @pytest.mark.long

@@ -14,7 +14,7 @@ from docker.errors import APIError
 
 from minik8s import TOP_LEVEL
 from minik8s.cluster.providers.compose import _admin, _kubeconfig, _shutdown
-from minik8s.cluster.providers.compose.composed import write_kubeconfig
+from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig
 from tests.conftest import REPOSITORY
 from tests.waiting import eventually_async
 

@@ -8,8 +8,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from minik8s.cluster import pki
 from minik8s.cluster.certs import certificates
-from minik8s.cluster.providers.compose import _renewal, pki
+from minik8s.cluster.providers.compose import _renewal
 from minik8s.cluster.providers.compose._containers import SERVICE
 from tests.waiting import eventually_async
 
@@ -41,7 +42,7 @@ async def test_certificates_are_renewed_and_only_a_renewed_ca_restarts_services(
     later = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
     monkeypatch.setattr(certificates, "_now", lambda: later)
 
-    os.utime(tmp_path / _renewal.ARGUMENTS, (0, 0))
+    os.utime(tmp_path / pki.PKI_ARGUMENTS, (0, 0))
     renewing = asyncio.create_task(_renewal.run(tmp_path / "unfinished"))
     try:
         await eventually_async(lambda: api.close.called and not (tmp_path / "unfinished").exists(), "a check")

@@ -8,7 +8,6 @@ from tests.conftest import REPOSITORY
 ALLOWED = (
     "componentbase/formats/reader/",
     "componentbase/formats/yamlwriter.py",
-    "compat/legacy/yamlvalues.py",  # for its exception class
     "apimachinery/schema/gotypes.py",  # a maintainer's script that reads upstream's sources
     "etcd_raft/server/flags.py",  # the store may import none of our packages
 )

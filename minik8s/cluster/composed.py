@@ -13,9 +13,6 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from minik8s.cluster.providers.compose._containers import host_path_of
-from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig
-
-__all__ = ["host_path_of", "main", "write_kubeconfig"]
 
 
 def main(argv: list[str] | None = None) -> int:

@@ -19,11 +19,11 @@ from pathlib import Path
 import orjson
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import PKI_ARGUMENTS
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.certs.kubeconfig import Access, render, save
 from minik8s.cluster.planning import servicecidr
 from minik8s.cluster.planning.parts import Request
-from minik8s.cluster.providers.compose._renewal import ARGUMENTS
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import write
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KIND_POD_CIDR, SERVICE_CIDR
@@ -224,7 +224,7 @@ def main(argv: list[str] | None = None) -> int:
         _keep_service_range(options.folder, options.service_cidr)
         created = _write_all(options.folder, options.name, wanted)
         with contextlib.suppress(OSError):  # a cluster must start on a full disk; admin then checks again
-            statefile.write(options.folder / ARGUMENTS, orjson.dumps(arguments))
+            statefile.write(options.folder / PKI_ARGUMENTS, orjson.dumps(arguments))
     except (ClusterError, OSError) as error:
         print(f"error: {disk.explain(error)}", file=sys.stderr)
         return 1

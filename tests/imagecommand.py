@@ -1,13 +1,13 @@
-"""The released command line of :mod:`kubelet.cri.imagecommand`. A running kubelet uses it until it is upgraded."""
+"""A short way for tests to write a request to :mod:`kubelet.cri.imagecommand`: as a command line."""
 
 import argparse
-from collections.abc import Callable
 from typing import Any
 
 import orjson
 
 from minik8s._images import requests
 from minik8s._images.requests import Request, Result, Target
+from minik8s.kubelet.cri import imagecommand
 
 #: Each verb's request, and its operand with argparse's ``nargs``. The other fields are flags.
 _VERBS: dict[str, tuple[Any, str, str | None]] = {
@@ -25,7 +25,7 @@ _VERBS: dict[str, tuple[Any, str, str | None]] = {
 
 
 def _parse(argv: list[str]) -> tuple[argparse.Namespace, Request]:
-    parser = argparse.ArgumentParser(prog="python -m minik8s.kubelet.cri.imagecommand")
+    parser = argparse.ArgumentParser()
     backend = parser.add_mutually_exclusive_group(required=True)
     backend.add_argument("--store", help="the image store of a cluster's native runtime")
     backend.add_argument("--engine", help="a Docker engine or containerd, as --container-runtime-endpoint")
@@ -49,10 +49,11 @@ def _parse(argv: list[str]) -> tuple[argparse.Namespace, Request]:
     return options, kind(*(getattr(options, field) for field in kind._fields))
 
 
-def main(argv: list[str], execute: Callable[[Target, Request, Result], int]) -> int:
+def main(argv: list[str]) -> int:
+    """Carry out the request in this process, and return the exit code."""
     options, request = _parse(argv)
     result = Result()
-    code = execute(Target(options.store or "", options.engine or ""), request, result)
+    code = imagecommand._execute(Target(options.store or "", options.engine or ""), request, result)
     names = [*(image.name for image in result.loaded if options.verb != "adopt"), *result.removed]
     reports = [orjson.dumps(image._asdict()).decode() for image in result.loaded]
     for path, lines in ((options.record, names), (options.report, reports)):
@@ -64,3 +65,9 @@ def main(argv: list[str], execute: Callable[[Target, Request, Result], int]) -> 
     if options.verb == "descriptors" and not code:
         print(orjson.dumps(result.held).decode())
     return code
+
+
+def command(*argv: str) -> list[str]:
+    """Return the command that carries out the request in another process."""
+    options, request = _parse(list(argv))
+    return requests.command(Target(options.store or "", options.engine or ""), request)

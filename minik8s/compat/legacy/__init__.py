@@ -1,1 +1,0 @@
-"""Released code that nothing in the project uses any more. The tables in ``renames/`` point here."""
