@@ -20,6 +20,7 @@ import orjson
 import minik8s
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.openapi import v2_protobuf
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.host import programs
 
 log = logging.getLogger(__name__)
@@ -101,7 +102,7 @@ def _unique_name(name: str, schema: Any, taken: Object) -> str:
     """Return ``name``, or ``name_v2`` and so on if it is taken by a different schema."""
     candidate = name
     number = 1
-    while candidate in taken and taken[candidate] != schema:
+    while candidate in taken and not jsonvalue.equal(taken[candidate], schema):
         number += 1
         candidate = f"{name}_v{number}"
     return candidate

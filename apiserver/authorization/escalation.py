@@ -20,6 +20,7 @@ from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.authorization.rbac import GROUP, binding_of
 from minik8s.apiserver.authorization.rules import Rule, compact, describe, missing, quoted
 from minik8s.apiserver.endpoint import copy_of
+from minik8s.componentbase.formats import jsonvalue
 
 _EVERYTHING = (Rule(("*",), ("*",), ("*",)), Rule(("*",), urls=("*",)))
 _ROLES = ("roles", "clusterroles")
@@ -40,7 +41,7 @@ class Escalation(Plugin):
         old = attributes.old
         if resource.group != GROUP or obj is None or MASTERS_GROUP in attributes.user.groups:
             return
-        if old is not None and _without_gc_metadata(obj) == _without_gc_metadata(old):
+        if old is not None and jsonvalue.equal(_without_gc_metadata(obj), _without_gc_metadata(old)):
             return
         if resource.plural in _ROLES:
             await self._check_role(attributes, obj, old)

@@ -5,6 +5,8 @@ schema may have changed since a value was written. So, as upstream, ``CustomCode
 prunes unknown fields and adds defaults. ``ServedCodec`` then prunes by the version that the client requested.
 """
 
+import re
+
 import orjson
 
 from minik8s.apimachinery.meta import Object
@@ -13,9 +15,18 @@ from minik8s.apimachinery.schema import DecodeError
 from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.extensions.version import Version, read_metadata
 from minik8s.apiserver.storage import Codec
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 _LARGE_VALUE_BYTES = 128 * 1024
+#: How a number such as ``3.0`` ends in a stored value.
+_WHOLE_FLOAT = re.compile(rb"\.0[,\]}]")
+
+
+def _load(value: bytes) -> Object:
+    """Parse a stored value. As upstream, ``3.0`` is served as ``3``."""
+    obj: Object = orjson.loads(value)
+    return jsonvalue.with_integers(obj) if _WHOLE_FLOAT.search(value) else obj
 
 
 class CustomCodec(Codec):
@@ -54,7 +65,7 @@ class CustomCodec(Codec):
         return value
 
     def decode(self, value: bytes, revision: int) -> Object:
-        obj = self.normalize(orjson.loads(value))
+        obj = self.normalize(_load(value))
         obj["metadata"]["resourceVersion"] = str(revision)
         return obj
 
@@ -83,7 +94,7 @@ class CustomCodec(Codec):
         return {"kind": kind, "apiVersion": self.api_version, "metadata": metadata, **obj}
 
     def _normalize_value(self, value: bytes) -> bytes:
-        return self.encode(self.normalize(orjson.loads(value)))
+        return self.encode(self.normalize(_load(value)))
 
     @expiring_cache(4)
     def _normalize_value_cached(self, value: bytes) -> bytes:

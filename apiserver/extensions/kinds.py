@@ -30,6 +30,7 @@ from minik8s.apiserver.storage.codec import Codec
 from minik8s.apiserver.storage.store import Store
 from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.webhooks.client import WebhookClient
+from minik8s.componentbase.formats import jsonvalue
 
 log = logging.getLogger(__name__)
 #: Upstream's order, which ``kubectl api-resources -o wide`` shows.
@@ -67,7 +68,9 @@ class Kind:
         self.storage = self.versions[storage_index]
         self.rows = [self._row(spec, version) for version in self.versions]
         self.stored_row = self.rows[storage_index]
-        self.differing = {v["name"] for v in versions if v.get("schema") != versions[storage_index].get("schema")}
+        self.differing = {
+            v["name"] for v in versions if not jsonvalue.equal(v.get("schema"), versions[storage_index].get("schema"))
+        }
         # Objects may still be stored in a version whose schema is not the storage version's.
         self.has_mixed_versions = not self.differing.isdisjoint((crd.get("status") or {}).get("storedVersions") or ())
         self.content = (self.uid, self.generation, self.accepted, repr(accepted_names), self.has_mixed_versions)

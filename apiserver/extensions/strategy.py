@@ -14,6 +14,7 @@ from minik8s.apiserver.extensions.scale import MAX_REPLICAS, CustomScaling, at
 from minik8s.apiserver.extensions.schema.reporting import format_number
 from minik8s.apiserver.extensions.version import Version
 from minik8s.apiserver.registry.strategy import Strategy
+from minik8s.componentbase.formats import jsonvalue
 
 _KNOWN_FINALIZERS = (ORPHAN_FINALIZER, FOREGROUND_FINALIZER, "kubernetes")
 TERMINATING = "create not allowed while custom resource definition is terminating"
@@ -60,7 +61,7 @@ class CustomStrategy(Strategy):
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
-        if _content(new) != _content(old):
+        if not jsonvalue.equal(_content(new), _content(old)):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:

@@ -16,6 +16,7 @@ from minik8s.apimachinery.validation.duplicates import repeated
 from minik8s.apimachinery.validation.rules import unchanged
 from minik8s.apiserver.extensions import schema as schemas
 from minik8s.apiserver.registry.kinds.admission_rules import validate_client
+from minik8s.componentbase.formats import jsonvalue
 
 APPROVED = "api-approved.kubernetes.io"
 _SEE = "see https://github.com/kubernetes/enhancements/pull/1111"
@@ -126,7 +127,7 @@ def _version_fields(versions: list[Object]) -> Iterator[tuple[str, str, Object]]
     A field that is equal in all versions is yielded once, with its top-level path.
     """
     for field, shared in _SHARED.items():
-        if versions and all(v.get(field) == versions[0].get(field) for v in versions):
+        if versions and all(jsonvalue.equal(v.get(field), versions[0].get(field)) for v in versions):
             yield field, f"spec.{shared}", versions[0]
         else:
             yield from ((field, f"spec.versions[{i}].{field}", v) for i, v in enumerate(versions))
@@ -162,7 +163,7 @@ def _validate_versions(spec: Object, versions: list[Object], old: Object | None)
 
 def _validate_schema(version: Object, path: str, old: Object | None) -> list[FieldError]:
     """Validate a version's schema, unless it is unchanged from ``old``."""
-    if old is not None and old.get("schema") == version["schema"]:
+    if old is not None and jsonvalue.equal(old.get("schema"), version["schema"]):
         return []
     has_status = "status" in (version.get("subresources") or {})
     root = version["schema"].get("openAPIV3Schema")

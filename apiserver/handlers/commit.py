@@ -15,6 +15,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.storage.store import ExtraKeys, KeyExists, RevisionConflict, is_too_large
 from minik8s.apiserver.timeslice import sliced
+from minik8s.componentbase.formats import jsonvalue
 
 #: Computes the new object from the current one, which it must not change.
 Modify = Callable[[Object], Awaitable[Object]]
@@ -200,9 +201,7 @@ def _is_unchanged(new: Object, current: Object) -> bool:
     current_metadata = current["metadata"]
     if metadata.get("resourceVersion") != current_metadata.get("resourceVersion"):
         metadata["resourceVersion"] = current_metadata["resourceVersion"]
-    if any(new.get(k) != v for k, v in current.items() if k != "metadata") or len(new) != len(current):
-        return False
-    if metadata == current_metadata:
+    if jsonvalue.equal(new, current):
         return True
     if "managedFields" not in current_metadata or not equal_ignoring_timestamps(current, new):
         return False

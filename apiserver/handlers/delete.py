@@ -26,6 +26,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, wants_pretty
 from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.apiserver.timeslice import sliced
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpointed
 from minik8s.componentbase.world import current_world
 
@@ -253,7 +254,7 @@ async def _is_noop(endpoint: Endpoint, key: str, new: Object, current: Object) -
     """Return whether a deletion that leaves an object in place has nothing to store."""
     if new is current:  # it waits for a grace period, or is a namespace that is being emptied
         return True
-    return new == current and not await commit.is_outdated(endpoint, key, new)
+    return jsonvalue.equal(new, current) and not await commit.is_outdated(endpoint, key, new)
 
 
 def _grace_period(obj: Object) -> int | None:

@@ -24,6 +24,7 @@ from minik8s.apimachinery.table import Column, at
 from minik8s.apimachinery.validation import address_rules, objectmeta
 from minik8s.apimachinery.validation.rules import Table
 from minik8s.apiserver.registry.scale import Scaling
+from minik8s.componentbase.formats import jsonvalue
 
 
 def age(obj: Object, now: float) -> str:
@@ -116,7 +117,7 @@ class Strategy:
 
     def differs(self, new: Any, old: Any, path: str) -> bool:
         """Return whether two values of the field at the dotted ``path`` differ in meaning, and not only in notation."""
-        if new == old:
+        if jsonvalue.equal(new, old):
             return False
         group, _, version = self.resource.stored_api_version.rpartition("/")
         schema = schema_of_kind(group, version, self.resource.kind)

@@ -17,6 +17,7 @@ import orjson
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.apiserver.timeslice import forbid_interruption, run_to_completion
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.etcd_raft.client import (
     Compacted,
     Compare,
@@ -260,7 +261,9 @@ class Store:
         if stored is None:
             return False
         both_are_json = stored.value.startswith(b"{") and value.startswith(b"{")
-        return orjson.loads(stored.value) == orjson.loads(value) if both_are_json else stored.value == value
+        return (
+            jsonvalue.equal(orjson.loads(stored.value), orjson.loads(value)) if both_are_json else stored.value == value
+        )
 
     def watch(self, start_revision: int) -> Watcher:
         """Watch all changes below the prefix from ``start_revision`` on, with progress notifications."""

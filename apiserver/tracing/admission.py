@@ -7,6 +7,7 @@ from typing import Any
 
 from minik8s.apiserver.admission.chain import Attributes, Step
 from minik8s.apiserver.endpoint import copy_of
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import Span
 
@@ -34,7 +35,7 @@ async def _trace_step(phase: Span, step: Step, mutating: bool, attributes: Attri
         span.error = str(error)
         span.end()
         raise
-    if mutating and attributes.obj != before:
+    if mutating and not jsonvalue.equal(attributes.obj, before):
         span.summary = "mutated"
         span.end()
 

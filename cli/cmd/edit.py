@@ -17,6 +17,7 @@ from minik8s.cli.util.editor import launch_editor, save_temporary
 from minik8s.cli.util.environment import environment_with_context
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, pretty_json
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
@@ -72,7 +73,7 @@ async def _save(session: Session, options: EditOptions, items: list[Info], text:
     rejections = []
     for item, modified in edited:
         original = printing.without_managed_fields(item.obj)
-        if modified == original:
+        if jsonvalue.equal(modified, original):
             writer.report(options, item.label, "skipped", item.obj)
             continue
         try:

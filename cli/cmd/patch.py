@@ -9,7 +9,7 @@ from minik8s.cli.resource import builder, manifests, patching, recorder, writer
 from minik8s.cli.resource.manifests import format_yaml_error
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.formats import reader
+from minik8s.componentbase.formats import jsonvalue, reader
 from minik8s.kubeclient.rest import JSON_PATCH, ApiError
 
 if TYPE_CHECKING:
@@ -52,7 +52,9 @@ async def patch(session: Session, options: PatchOptions) -> int:
             unsupported = CliError(f"{content_type} is not supported by {gvk}: {error.message}")
             failures.add(unsupported if error.code == 415 else error)
             continue
-        is_unchanged = printing.without_managed_fields(changed) == printing.without_managed_fields(item.obj)
+        is_unchanged = jsonvalue.equal(
+            printing.without_managed_fields(changed), printing.without_managed_fields(item.obj)
+        )
         outcome = "patched (no change)" if is_unchanged else "patched"
         changed = await recorder.record(session, options, item, changed)
         if printing.output_format(options):

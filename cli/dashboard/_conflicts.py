@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.formats import jsonvalue
 
 _BOOKKEEPING = ("managedFields", "resourceVersion", "generation", "uid", "creationTimestamp")
 
@@ -34,7 +35,7 @@ def _editable(obj: Object) -> Object:
 
 def _lost(field: str, opened: Any, live: Any, result: Any) -> Iterator[Conflict]:
     """Yield the conflicts at or below one field, descending into maps and into lists of named items."""
-    if live in (opened, result):
+    if jsonvalue.contains((opened, result), live):
         return
     versions = opened, live, result
     if live is not None and all(isinstance(version, dict | None) for version in versions):
@@ -48,7 +49,7 @@ def _lost(field: str, opened: Any, live: Any, result: Any) -> Iterator[Conflict]
             return
         if all(map(_is_named, lists)):
             opened_items, live_items, result_items = map(_by_name, lists)
-            if opened_items != live_items:  # otherwise only their order differs
+            if not jsonvalue.equal(opened_items, live_items):  # otherwise only their order differs
                 for name, values in _by_key(opened_items, live_items, result_items):
                     yield from _lost(f"{field}[{name}]", *values)
                 return
@@ -63,9 +64,11 @@ def _by_key(opened: Object, live: Object, result: Object) -> Iterator[tuple[str,
 
 def _keeps_items(opened: list[Any], live: list[Any], result: list[Any]) -> bool:
     """Return whether ``live`` adds or removes items, and ``result`` does the same."""
-    added = [item for item in live if item not in opened]
-    removed = [item for item in opened if item not in live]
-    kept = all(item in result for item in added) and not any(item in result for item in removed)
+    added = [item for item in live if not jsonvalue.contains(opened, item)]
+    removed = [item for item in opened if not jsonvalue.contains(live, item)]
+    kept = all(jsonvalue.contains(result, item) for item in added) and not any(
+        jsonvalue.contains(result, item) for item in removed
+    )
     return kept and bool(added or removed)
 
 

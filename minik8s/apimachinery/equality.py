@@ -11,6 +11,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import quantity
+from minik8s.componentbase.formats import jsonvalue
 
 if TYPE_CHECKING:
     from minik8s.apimachinery.schema.definitions import Field, Schema
@@ -38,7 +39,7 @@ def semantic_equal(a: Any, b: Any, type_name: str, path: str = "") -> bool:
 
     The schema is read only if the values are not identical. Raises KeyError then, for an unknown type or field.
     """
-    return a == b or _fields_equal(_field_at(type_name, path), a, b)
+    return jsonvalue.equal(a, b) or _fields_equal(_field_at(type_name, path), a, b)
 
 
 @cache
@@ -63,7 +64,7 @@ def _values_equal(schema: "Schema", a: Any, b: Any) -> bool:
     zero: Any = _ZERO_VALUES.get(schema.kind)
     a = zero if a is None else a
     b = zero if b is None else b
-    if a == b:
+    if jsonvalue.equal(a, b):
         return True
     if schema.kind == "quantity":
         return _amounts_equal(a, b)
@@ -83,7 +84,7 @@ def _objects_equal(schema: "Schema", a: dict[str, Any], b: dict[str, Any]) -> bo
     for name in a.keys() | b.keys():
         left = a.get(name)
         right = b.get(name)
-        if left == right:
+        if jsonvalue.equal(left, right):
             continue
         field = schema.fields.get(name)
         if field is None or not _fields_equal(field, left, right):

@@ -51,7 +51,10 @@ class Deduplicator:
 
 
 def share_equal_parts(new: Any, model: Any) -> None:
-    """Replace each value in the dict or list ``new`` by the one in the same place of ``model``, if they are equal."""
+    """Replace each value in the dict or list ``new`` by the one in the same place of ``model``, if they are equal.
+
+    Only for pods and Nodes: their schemas allow no field to hold both ``1`` and ``true``, which ``==`` would confuse.
+    """
     if type(new) is dict:
         for key, value in new.items():
             other = model.get(key)

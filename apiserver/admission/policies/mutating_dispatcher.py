@@ -13,6 +13,7 @@ from minik8s.apiserver.admission.policies.source import Invocation, PolicySource
 from minik8s.apiserver.admission.reinvocation import reinvocation_context
 from minik8s.apiserver.admission.webhooks.objects import to_storage_version
 from minik8s.apiserver.admission.webhooks.review import kind_of
+from minik8s.componentbase.formats import jsonvalue
 
 MutatingInvocation = Invocation[MutatingPolicy]
 
@@ -105,12 +106,12 @@ class _MutationRun:
             return mutation.applied(values["object"], _schema(row, attributes.subresource), variables, budget)
 
         document = await self._authorizer.resolve(evaluate)
-        if document == values["object"]:
+        if jsonvalue.equal(document, values["object"]):
             return False
         if attributes.operation == "CONNECT":
             raise EvaluationError("attempted to modify the object, which is not supported for this operation")
         new = await to_storage_version(self._policies.context, row, attributes, document, strict=mutation.is_json_patch)
-        if new == obj:
+        if jsonvalue.equal(new, obj):
             return False
         obj.clear()  # in place, so that other references see the change
         obj.update(new)

@@ -24,6 +24,7 @@ from minik8s.apiserver.admission.webhooks.objects import patched, versioned_obje
 from minik8s.apiserver.admission.webhooks.review import AdmissionResponse, InvalidReview
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.tracing import tracehooks
 
 log = logging.getLogger(__name__)
@@ -193,7 +194,7 @@ class WebhookDispatcher:
         except StatusError:
             self._counters.rejected(hook.name, self._step, attributes, "apiserver_internal_error", 0)
             raise
-        if new == attributes.obj:
+        if jsonvalue.equal(new, attributes.obj):
             return False
         attributes.obj.clear()  # in place, so that other references see the change
         attributes.obj.update(new)

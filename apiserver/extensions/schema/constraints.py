@@ -18,6 +18,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patterns import PatternError, matcher
 from minik8s.apimachinery.strfmt import format_named
 from minik8s.apiserver.extensions.schema.reporting import format_number
+from minik8s.componentbase.formats import jsonvalue
 
 #: The type of a schema node.
 N = TypeVar("N")
@@ -136,7 +137,7 @@ class ValueValidation(Generic[N]):
             yield _invalid(len(value), f"should have at least {self.min_items} items")
         if self.max_items is not None and len(value) > self.max_items:
             yield _too_many(len(value), self.max_items)
-        if self.unique and len({json.dumps(item, sort_keys=True) for item in value}) < len(value):
+        if self.unique and len(set(map(jsonvalue.key, value))) < len(value):
             yield _invalid("", "shouldn't contain duplicates")
 
     def choice(self, value: Any) -> Iterator[Problem]:

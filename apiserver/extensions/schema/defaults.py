@@ -3,8 +3,6 @@
 from collections.abc import Iterator
 from typing import Any
 
-import orjson
-
 from minik8s.apimachinery.errors import FieldError, aggregate, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError
@@ -14,6 +12,7 @@ from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.pruning import META, prune
 from minik8s.apiserver.extensions.schema.reporting import literal
 from minik8s.apiserver.extensions.schema.validation import violations
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 
@@ -49,7 +48,7 @@ def _default_errors(node: Node, default_path: Path) -> Iterator[FieldError]:
     value = node.own_default()
     pruned = node.own_default()
     prune(node, pruned)
-    if _canonical_json(pruned) != _canonical_json(value):
+    if not jsonvalue.equal(pruned, value):
         yield invalid_value(str(default_path), literal(value), "must not have unknown fields")
     try:
         decode_embedded(node, value, default_path)
@@ -57,10 +56,6 @@ def _default_errors(node: Node, default_path: Path) -> Iterator[FieldError]:
         yield invalid_value(str(default_path), literal(value), str(e))
         return
     yield from list(validate_embedded(node, value, default_path)) or violations(node, value, under=str(default_path))
-
-
-def _canonical_json(value: Any) -> bytes:
-    return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
 
 
 class SurroundingObject:

@@ -1,14 +1,13 @@
 """Finds duplicates in lists of ``x-kubernetes-list-type`` set (by value) and map (by keys)."""
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from typing import Any, Final
-
-import orjson
 
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.reporting import literal
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 _NOT_AN_OBJECT: Final = "must be an object for an array of list-type map"
@@ -49,9 +48,9 @@ def _duplicate_key_errors(keys: tuple[str, ...], value: list[Any], path: Path) -
 
 def _repeated(items: list[Any]) -> Iterator[int]:
     """Yield the index of each item's second occurrence."""
-    counts: dict[bytes, int] = {}
+    counts: dict[Hashable, int] = {}
     for i, item in enumerate(items):
-        key_json = orjson.dumps(item, option=orjson.OPT_SORT_KEYS)
-        counts[key_json] = counts.get(key_json, 0) + 1
-        if counts[key_json] == 2:
+        key = jsonvalue.key(item)
+        counts[key] = counts.get(key, 0) + 1
+        if counts[key] == 2:
             yield i

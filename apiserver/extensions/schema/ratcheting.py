@@ -2,11 +2,11 @@
 ratcheting.
 """
 
+from collections.abc import Hashable
 from typing import Any
 
-import orjson
-
 from minik8s.apiserver.extensions.schema.node import FREE, Node
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 
@@ -21,7 +21,7 @@ class CorrelatedObject:
         self.old = old
         self._same: bool | None = None
         self._children: dict[str | int, CorrelatedObject | None] = {}
-        self._keyed: dict[bytes, Any] | None = None
+        self._keyed: dict[Hashable, Any] | None = None
 
     @classmethod
     def of_resource(cls, node: Node, new: Any, old: Any) -> "CorrelatedObject":
@@ -69,28 +69,16 @@ class CorrelatedObject:
 
     def _compare(self, new: Any, old: Any) -> bool:
         checkpoint()
-        if type(new) is not type(old):
-            return False
-        if isinstance(new, dict):
-            if len(new) != len(old):
-                return False
-            fields = ((self.field(name, item), item) for name, item in new.items())
-            return all(child is not None and child.same(item) for child, item in fields)
-        if isinstance(new, list):
-            if len(new) != len(old):
-                return False
-            if self._node.list_type != "map":
-                return _canonical_json(new) == _canonical_json(old)
-            items = ((self.item(i, item), item) for i, item in enumerate(new))
-            return all(child is not None and child.same(item) for child, item in items)
-        return bool(new == old)
+        if isinstance(new, dict) and isinstance(old, dict):
+            children = ((self.field(name, item), item) for name, item in new.items())
+        elif isinstance(new, list) and isinstance(old, list) and self._node.list_type == "map":
+            children = ((self.item(i, item), item) for i, item in enumerate(new))
+        else:
+            return jsonvalue.equal(new, old)
+        return len(new) == len(old) and all(child is not None and child.same(item) for child, item in children)
 
 
-def _identity(item: Any, keys: tuple[str, ...]) -> bytes:
-    """Return a list item's encoded keys, or empty bytes if a key is missing or not a scalar."""
+def _identity(item: Any, keys: tuple[str, ...]) -> Hashable:
+    """Return what identifies a list item, or None if one of its keys is missing or not a scalar."""
     values = [item.get(key) for key in keys] if isinstance(item, dict) else [None]
-    return b"" if any(value is None or isinstance(value, dict | list) for value in values) else _canonical_json(values)
-
-
-def _canonical_json(value: Any) -> bytes:
-    return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
+    return None if any(value is None or isinstance(value, dict | list) for value in values) else jsonvalue.key(values)

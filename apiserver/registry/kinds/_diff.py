@@ -9,6 +9,8 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase.formats import jsonvalue
+
 _MAX_LINES = 40
 _MAX_LINE_LENGTH = 300
 
@@ -22,7 +24,7 @@ def diff(old: Any, new: Any, path: str) -> str:
 
 
 def _lines(old: Any, new: Any, path: str) -> Iterator[str]:
-    if old == new:
+    if jsonvalue.equal(old, new):
         return
     if isinstance(old, dict) and isinstance(new, dict):
         for name in sorted(old.keys() | new.keys()):

@@ -34,6 +34,7 @@ from minik8s.apiserver.registry.kinds.device_rules import (
     validate_taint,
     validate_tolerations,
 )
+from minik8s.componentbase.formats import jsonvalue
 
 _MAX_DEVICES = 128
 _MAX_DEVICES_WITH_EXTRAS = 64
@@ -327,7 +328,7 @@ def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
         return errors
 
     if "allocation" in old_status:
-        same = allocation == old_status["allocation"]
+        same = jsonvalue.equal(allocation, old_status["allocation"])
         if not same:
             errors.append(invalid_value(f"{path}.allocation", allocation, IMMUTABLE))
         return errors

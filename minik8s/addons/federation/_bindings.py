@@ -29,6 +29,7 @@ from minik8s.addons.federation._scheduler import Scheduling
 from minik8s.addons.federation._selection import best_policy
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.kubeclient import ApiError, Controller, ResourceClient
 from minik8s.kubeclient.discovery import ApiResource
 from minik8s.kubeclient.federation import API_VERSION
@@ -289,7 +290,7 @@ class BindingController:
             metadata = {"name": ref.binding_name, "namespace": ref.namespace, "ownerReferences": [owner]}
             new = {"apiVersion": API_VERSION, "kind": "ResourceBinding", "metadata": metadata, "spec": spec}
             stored = await self._api.create(new)
-        elif binding["spec"] != spec:
+        elif not jsonvalue.equal(binding["spec"], spec):
             stored = await self._api.update({**binding, "spec": spec})
         else:
             return binding
@@ -306,7 +307,7 @@ class BindingController:
 
     async def _store_status(self, template: Object, binding: Object, status: Object) -> None:
         """Write a binding's status if it has changed, with an event for each new message of a condition."""
-        if binding.get("status") == status:
+        if jsonvalue.equal(binding.get("status"), status):
             return
         stored = await self._api.update_status({**binding, "status": status})
         self._written[Ref.from_object(template)] = int(stored["metadata"]["resourceVersion"])

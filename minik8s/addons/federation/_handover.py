@@ -13,6 +13,7 @@ from minik8s.addons.federation._hub import Hub
 from minik8s.addons.federation._kinds import DAEMON_SET, DEPLOYMENT, JOB, STATEFUL_SET, Kind, Ref
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.federation import GROUP, JOB_MANAGER, MANAGED_BY, MANAGED_BY_LABEL, RUNS_IN_HUB
@@ -101,7 +102,7 @@ class Handover:
             stored = template
         version = int(stored["metadata"]["resourceVersion"])
         record = self._records.setdefault(ref, _Record(template.get("status") or {}, version, now + _QUIET))
-        if record.status != (template.get("status") or {}):
+        if not jsonvalue.equal(record.status, template.get("status") or {}):
             record.overwrites += 1
             record.quiet_from = now + _QUIET
             self._hub.enqueue(ref)

@@ -14,6 +14,7 @@ from minik8s.addons.federation._kinds import CLAIM, DEPENDENCIES, JOB, SERVICE, 
 from minik8s.addons.federation._removal import delete_copy
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, Config, Controller, Informer, ResourceClient, TransportError, WorkQueue
 from minik8s.kubeclient.discovery import ApiResource
@@ -135,13 +136,13 @@ class Member:
     def outcome(self, ref: Ref) -> Outcome | None:
         """Return the outcome of the Work last submitted for a template, or None while it is pending."""
         outcome = self._outcomes.get(ref)
-        return outcome if outcome and outcome.work == self._work.get(ref) else None
+        return outcome if outcome and jsonvalue.equal(outcome.work, self._work.get(ref)) else None
 
     def in_sync(self, ref: Ref) -> bool:
         """Return whether the cached copy is what the last submitted Work made it."""
         outcome = self.outcome(ref)
         copy = self.copy(ref)
-        return outcome is not None and copy is not None and outcome.content == _copies.content(copy)
+        return outcome is not None and copy is not None and jsonvalue.equal(outcome.content, _copies.content(copy))
 
     def is_pending(self, ref: Ref) -> bool:
         """Return whether the cached copy is about to be changed by the last submitted Work."""
@@ -169,7 +170,7 @@ class Member:
             if is_gone and is_settled:
                 self.leave(ref)
                 return
-        if self._work.get(ref) != work:
+        if not jsonvalue.equal(self._work.get(ref), work):
             self._work[ref] = work
             self._queue.forget(str(ref))
             self._queue.add(str(ref))
@@ -220,7 +221,7 @@ class Member:
         return await delete_copy(api, live, keep_claims=not work.deleted)
 
     def _report(self, ref: Ref, outcome: Outcome) -> None:
-        if ref in self._work and self._outcomes.get(ref) != outcome:
+        if ref in self._work and not jsonvalue.equal(self._outcomes.get(ref), outcome):
             self._outcomes[ref] = outcome
             self._hub.enqueue(ref)
 
@@ -263,7 +264,7 @@ class Member:
                 raise _Refused(f"the previous {kind.name} is still releasing its volumes")
             return await self._create(api, work)
         last = self._outcomes.get(Ref.from_object(manifest))
-        if last and last.work == work and last.content == _copies.content(live):
+        if last and jsonvalue.equal(last.work, work) and jsonvalue.equal(last.content, _copies.content(live)):
             return live
         try:
             merged = _copies.merge(_volumes.protect_claims(manifest, live, work.scaled_from), live)

@@ -18,6 +18,7 @@ from minik8s.addons.federation._kinds import (
 )
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.formats import jsonvalue
 
 _REPLICAS = ("replicas", "readyReplicas", "availableReplicas", "updatedReplicas")
 _COUNTERS = {
@@ -169,4 +170,4 @@ def differs(old: Object | None, new: Object) -> bool:
             return {key: stored(inner) for key, inner in value.items() if inner}
         return [stored(item) for item in value] if isinstance(value, list) else value
 
-    return stored(old or {}) != stored(new)
+    return not jsonvalue.equal(stored(old or {}), stored(new))

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.apply.fieldset import SELF, FieldSet, in_order
 from minik8s.apimachinery.apply.shape import DEDUCE, LEAF, MAP, STRUCT, Shape
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 MISSING: Final[Any] = object()
@@ -25,13 +26,12 @@ def _compare_maps(old: dict[str, Any], new: dict[str, Any], shape: Shape, change
     """Record in ``changed`` and ``removed`` how two maps or structs differ."""
     checkpoint()
     shared_count = 0
-    has_schema = shape.kind != DEDUCE
     for name, after in new.items():
         before = old.get(name, MISSING)
         if before is not MISSING:
             shared_count += 1
-            if before is after or (before == after and (has_schema or same(before, after))):
-                continue  # a schema rules out true in place of 1, so == is enough
+            if jsonvalue.equal(before, after):
+                continue
         step, child = shape.fields.get(name) or shape.child(name)
         if before is MISSING:
             changed[step] = _all_fields(after, child) if after and child.kind != LEAF else {}
@@ -78,29 +78,6 @@ def _all_fields(value: Any, shape: Shape) -> FieldSet:
     if len(field_set) > 2:
         _put_in_order(field_set)
     return field_set
-
-
-def same(before: Any, after: Any) -> bool:
-    """Compare two JSON values as upstream does: 1 equals 1.0, but true does not equal 1."""
-    if before != after:
-        return False
-    kind = type(before)
-    if kind is str:
-        return True
-    if kind is not type(after):
-        return kind is not bool and type(after) is not bool
-    if kind is dict or kind is list:
-        return not _differs_in_booleans(before, after)
-    return True
-
-
-def _differs_in_booleans(before: Any, after: Any) -> bool:
-    """Report whether two values that Python considers equal differ by a boolean in place of a number."""
-    if type(before) is dict:
-        return any(_differs_in_booleans(v, after[k]) for k, v in before.items() if type(v) is not str)
-    if type(before) is list:
-        return any(_differs_in_booleans(v, w) for v, w in zip(before, after, strict=True) if type(v) is not str)
-    return (type(before) is bool) is not (type(after) is bool)
 
 
 def _compare_field(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
@@ -185,10 +162,10 @@ def _compare_lists(before: list[Any], after: list[Any], shape: Shape, changed: F
         if len(items) == 1 and len(old_items) <= 1:
             item = items[0]
             old_item = old_items[0] if old_items else MISSING
-            if old_item is not item and old_item != item:
+            if not jsonvalue.equal(old_item, item):
                 _compare_element(step, old_item, item, shape, changed, removed)
         elif len(items) > 1 and len(old_items) > 1:
-            if old_items != items:
+            if not jsonvalue.equal(old_items, items):
                 changed[step] = {}
         elif len(items) > 1:
             if old_items:

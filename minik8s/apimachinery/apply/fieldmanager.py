@@ -9,11 +9,9 @@ them.
 import contextlib
 from collections.abc import Callable
 
-import orjson
-
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import fieldset, lastapplied, managed, validate
-from minik8s.apimachinery.apply.compare import compare, same
+from minik8s.apimachinery.apply.compare import compare
 from minik8s.apimachinery.apply.conflict import Conflicts
 from minik8s.apimachinery.apply.element import ElementError
 from minik8s.apimachinery.apply.fieldset import FieldSet
@@ -23,6 +21,7 @@ from minik8s.apimachinery.apply.shape import Shape, shape_of
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.apimachinery.schema import decode
 from minik8s.apimachinery.schema.definitions import Schema
+from minik8s.componentbase.formats import jsonvalue
 
 #: Converts an object to another API version and returns it with that version's schema; None if the version is not
 #: served.
@@ -416,10 +415,8 @@ def _without_owners(obj: Object) -> Object:
 
 
 def _same_content(old: Object, new: Object) -> bool:
-    """Report whether two objects are equal apart from managedFields. Unlike ``==``, this distinguishes 1 from true."""
-    old = _without_owners(old)
-    new = _without_owners(new)
-    return old == new and (orjson.dumps(old) == orjson.dumps(new) or same(old, new))
+    """Report whether two objects are equal apart from managedFields."""
+    return jsonvalue.equal(_without_owners(old), _without_owners(new))
 
 
 def _with_entries(obj: Object, entries: list[Object]) -> Object:

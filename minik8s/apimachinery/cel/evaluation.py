@@ -17,7 +17,7 @@ from minik8s.apimachinery.cel.environment import dispatch
 from minik8s.apimachinery.cel.errors import Failure, NoSuchKey
 from minik8s.apimachinery.cel.functions import Dispatch
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
-from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type, UInt
+from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type, UInt, has_key
 from minik8s.componentbase.preemption import checkpoint
 
 Frame = list[Any]
@@ -157,12 +157,12 @@ class _Builder:
 
         def run(frame: Frame) -> Any:
             frame[0].count_steps(len(runs))
-            mapping = {}
+            mapping: dict[Any, Any] = {}
             for key, value, optional in runs:
                 item = value(frame)
                 if optional and not item.present:
                     continue
-                mapping[_hashable(key(frame))] = item.value if optional else item
+                mapping[_new_key(mapping, key(frame))] = item.value if optional else item
             return mapping
 
         return run, cost if _literal(node) is MISSING else 0
@@ -332,7 +332,8 @@ def _literal(node: Node) -> Any:
         return MISSING if any(value is MISSING for value in values) else values
     if isinstance(node, MapOf) and all(isinstance(key, Constant) and not optional for key, _, optional in node.entries):
         mapping = {_literal(key): _literal(value) for key, value, _ in node.entries}
-        return MISSING if any(value is MISSING for value in mapping.values()) else mapping
+        is_whole = len(mapping) == len(node.entries) and all(value is not MISSING for value in mapping.values())
+        return mapping if is_whole else MISSING
     if isinstance(node, Call) and node.function in _CONVERSIONS:
         argument = _literal(node.arguments[0])
         with suppress(Failure):  # it is raised again if the call is evaluated
@@ -387,9 +388,11 @@ def _decides(run: Run, frame: Frame, decisive: bool) -> bool:
         return False
 
 
-def _hashable(key: Any) -> Any:
+def _new_key(mapping: dict[Any, Any], key: Any) -> Any:
     if isinstance(key, list | dict):
         raise Failure("unsupported key type")
+    if key in mapping and not has_key(mapping, key):
+        raise Failure("a map cannot have both true and 1, or both false and 0, as keys")
     return key
 
 

@@ -14,6 +14,7 @@ import orjson
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.quantity import Quantity
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 T = TypeVar("T")
@@ -175,6 +176,18 @@ def timestamp(nanoseconds: int) -> Timestamp:
     raise Failure("timestamp overflow")
 
 
+def has_key(mapping: dict[Any, Any], key: Any) -> bool:
+    """Return whether a map has this key. A dict alone would take ``true`` for 1, and ``false`` for 0."""
+    return key in mapping and (key not in (0, 1) or jsonvalue.contains(mapping, key))
+
+
+def lookup(container: Any, key: Any) -> Any:
+    """Return ``container[key]``. Raises KeyError, or TypeError if the operands do not fit."""
+    if type(key) is not str and isinstance(container, dict) and not has_key(container, key):
+        raise KeyError(key)
+    return container[key]
+
+
 def find(container: Any, key: Any) -> Optional:
     """Implement the optional index operator, ``container[?key]``."""
     if type(container) is Optional:
@@ -185,7 +198,7 @@ def find(container: Any, key: Any) -> Optional:
     if isinstance(container, str | bytes):
         raise Failure(NO_SUCH_OVERLOAD)
     try:
-        return Optional(container[key])
+        return Optional(lookup(container, key))
     except KeyError:
         return NONE
     except TypeError:
@@ -223,7 +236,7 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
         return len(one) == len(other) and all(equal(budget, a, b) for a, b in zip(one, other, strict=True))
     elif isinstance(one, dict):
         budget.count_steps(1 + min(len(one), len(other)))
-        return len(one) == len(other) and all(k in other and equal(budget, v, other[k]) for k, v in one.items())
+        return len(one) == len(other) and all(has_key(other, k) and equal(budget, v, other[k]) for k, v in one.items())
     elif kind is Optional:
         return one.present == other.present and equal(budget, one.value, other.value)
     return bool(one == other)

@@ -1,6 +1,7 @@
 """JSON merge patch (RFC 7386): null removes, objects merge, everything else replaces."""
 
 from minik8s.apimachinery.patch import Json
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 
@@ -26,7 +27,7 @@ def diff(original: Json, modified: Json) -> Json:
     for key, value in modified.items():
         if key not in original:
             patch[key] = value
-        elif original[key] != value or type(original[key]) is not type(value):
+        elif not jsonvalue.equal(original[key], value):
             patch[key] = diff(original[key], value)
     return patch
 
@@ -46,7 +47,7 @@ def three_way(last: Json, modified: Json, live: Json) -> Json:
             inner = three_way(applied if isinstance(applied, dict) else {}, desired, current)
             if inner:
                 patch[key] = inner
-        elif current != desired:
+        elif not jsonvalue.equal(current, desired):
             patch[key] = desired
     patch.update((key, None) for key in last if key not in modified and key in live)
     return patch

@@ -6,6 +6,7 @@ import orjson
 
 from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 MAX_OPERATIONS = 10_000
@@ -193,19 +194,6 @@ def _test(document: Json, path: list[str], expected: Json) -> Json:
         if expected is not None:
             raise
         actual = None
-    if not _equal(actual, expected):
+    if not jsonvalue.equal(actual, expected):
         raise TestFailed(f"testing value /{'/'.join(path)} failed", code=422)
     return document
-
-
-def _equal(left: Json, right: Json) -> bool:
-    """Compare two JSON values. Unlike ``==``, this distinguishes true from 1."""
-    if isinstance(left, bool) or isinstance(right, bool):
-        return left is right
-    if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(_equal(v, right[k]) for k, v in left.items())
-    if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(_equal, left, right))
-    if isinstance(left, int | float) and isinstance(right, int | float):
-        return left == right
-    return type(left) is type(right) and left == right

@@ -7,6 +7,7 @@ order for the rest.
 """
 
 from collections import Counter
+from collections.abc import Hashable
 from typing import Any
 
 import orjson
@@ -14,6 +15,7 @@ import orjson
 from minik8s.apimachinery.errors import go_type
 from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.definitions import Field, Schema
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 _DIRECTIVE = "$patch"
@@ -179,8 +181,8 @@ def _merge_list(live: list[Json], patch: list[Json], schema: Schema, name: str, 
         return live
     if not _holds_maps(live, patch):
         if deleting:
-            deleted = {_comparable(v) for v in patch}
-            return [v for v in live if _comparable(v) not in deleted]
+            deleted = {jsonvalue.key(v) for v in patch}
+            return [v for v in live if jsonvalue.key(v) not in deleted]
         merged = _distinct(live + patch)
         return _ordered(merged, patch, live, "")
     key = field.merge_key if field else ""
@@ -220,7 +222,7 @@ def _merge_elements(
         if directive is None:
             patch_elements.append(element)
         elif directive == "delete":
-            deleted.add(_comparable(_key_of(element, key)))
+            deleted.add(jsonvalue.key(_key_of(element, key)))
         elif directive == "replace":
             replace = True
         elif directive == "merge":
@@ -228,16 +230,16 @@ def _merge_elements(
         else:
             raise _bad_directive(directive, element)
     if deleted:
-        live = [v for v in live if _comparable(_key_of(v, key)) not in deleted]
+        live = [v for v in live if jsonvalue.key(_key_of(v, key)) not in deleted]
     if replace:
         return patch_elements, [], patch_elements
     merged = list(live)
     indexes: dict[Any, int] = {}
     for i, element in enumerate(merged if patch_elements else ()):
-        indexes.setdefault(_comparable(_key_of(element, key)), i)
+        indexes.setdefault(jsonvalue.key(_key_of(element, key)), i)
     patch_counts: Counter[int] = Counter()
     for element in patch_elements:
-        index = indexes.setdefault(_comparable(_key_of(element, key)), len(merged))
+        index = indexes.setdefault(jsonvalue.key(_key_of(element, key)), len(merged))
         patch_counts[index] += 1
         if index == len(merged):
             merged.append(_without_directives(element)[0])
@@ -256,17 +258,12 @@ def _key_of(element: Json, key: str) -> Json:
     return element[key]
 
 
-def _comparable(value: Json) -> Any:
-    """Return a hashable equivalent of any JSON value, for fast lookups in long lists."""
-    return orjson.dumps(value, option=orjson.OPT_SORT_KEYS) if isinstance(value, dict | list) else value
-
-
 def _identity(value: Json, key: str) -> Json:
     return _key_of(value, key) if key else value
 
 
 def _distinct(values: list[Json]) -> list[Json]:
-    return list({(type(value), value): value for value in values}.values())
+    return list({jsonvalue.key(value): value for value in values}.values())
 
 
 def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> None:
@@ -321,8 +318,8 @@ def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json]
     patch_positions = _positions(patch_order, key)
     live_positions = _positions(live_order, key)
 
-    def position(order: dict[str, int], value: Json) -> int:
-        return order.get(repr(_identity(value, key)), -1)
+    def position(order: dict[Hashable, int], value: Json) -> int:
+        return order.get(jsonvalue.key(_identity(value, key)), -1)
 
     patched = sorted(
         (v for v in merged if position(patch_positions, v) >= 0), key=lambda v: position(patch_positions, v)
@@ -343,11 +340,11 @@ def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json]
     return ordered + live_only[i:] + patched[j:]
 
 
-def _positions(order: list[Json], key: str) -> dict[str, int]:
-    """Map the ``repr`` of each element's merge key, which may be unhashable, to its first index."""
-    positions: dict[str, int] = {}
+def _positions(order: list[Json], key: str) -> dict[Hashable, int]:
+    """Map each element's merge key to its first index."""
+    positions: dict[Hashable, int] = {}
     for i, value in enumerate(order):
-        positions.setdefault(repr(_identity(value, key)), i)
+        positions.setdefault(jsonvalue.key(_identity(value, key)), i)
     return positions
 
 

@@ -27,6 +27,7 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.validation.objectmeta import IMMUTABLE
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.preemption import checkpoint
 
 Rule = Callable[[Any, str], list[FieldError]]
@@ -144,7 +145,7 @@ def unchanged(new: Object, old: Object, path: str, *fields: str) -> list[FieldEr
     return [
         invalid_value(_child_path(path, field), new.get(field), IMMUTABLE)
         for field in fields
-        if new.get(field) != old.get(field)
+        if not jsonvalue.equal(new.get(field), old.get(field))
     ]
 
 

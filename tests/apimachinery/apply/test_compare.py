@@ -1,6 +1,6 @@
 from typing import Any
 
-from minik8s.apimachinery.apply.compare import compare, same
+from minik8s.apimachinery.apply.compare import compare
 from minik8s.apimachinery.apply.shape import DEDUCED, shape_of
 from minik8s.apimachinery.meta import Object
 from tests.apimachinery.apply.deployments import DEPLOYMENT, POD, schema
@@ -97,6 +97,4 @@ def test_without_a_schema_maps_are_granular_and_lists_are_not() -> None:
 
 
 def test_true_does_not_equal_one() -> None:
-    assert not same({"a": [1]}, {"a": [True]})
-    assert same({"a": [1.0]}, {"a": [1]})
     assert compare({"a": {"b": 1}}, {"a": {"b": True}}, DEDUCED) == ({"f:a": {"f:b": {}}}, {})

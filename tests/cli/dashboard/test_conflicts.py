@@ -35,3 +35,8 @@ def test_status_and_bookkeeping_are_no_change():
     opened = {"metadata": {"resourceVersion": "1"}, "status": {"ready": 0}}
     live = {"metadata": {"resourceVersion": "2", "labels": {"app": "web"}}, "status": {"ready": 1}}
     assert changed_fields(opened, live) == ["metadata.labels.app"]
+
+
+def test_a_change_from_one_to_true_is_a_change():
+    opened, live = ({"metadata": {}, "spec": {"a": value, "b": [value]}} for value in (1, True))
+    assert changed_fields(opened, live) == ["spec.a", "spec.b"]

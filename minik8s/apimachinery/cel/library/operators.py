@@ -16,8 +16,10 @@ from minik8s.apimachinery.cel.values import (
     duration,
     equal,
     find,
+    has_key,
     integer,
     list_index,
+    lookup,
     timestamp,
     type_name,
     unsigned,
@@ -175,7 +177,7 @@ def in_list(budget: Budget, value: Any, values: list[Any]) -> bool:
 
 @operators("@in(dyn, map<dyn,dyn>) -> bool")
 def in_map(key: Any, values: dict[Any, Any]) -> bool:
-    return type_name(key) not in ("list", "map") and key in values
+    return type_name(key) not in ("list", "map") and has_key(values, key)
 
 
 @operators("_[_](list<dyn>, dyn) -> dyn")
@@ -191,7 +193,7 @@ def entry(values: Any, key: Any) -> Any:
     if isinstance(values, str | bytes | list):
         raise Failure(NO_SUCH_OVERLOAD)
     try:
-        return values[key]
+        return lookup(values, key)
     except KeyError:
         raise NoSuchKey(f"no such key: {key}") from None
     except TypeError:

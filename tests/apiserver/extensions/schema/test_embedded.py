@@ -91,7 +91,8 @@ ANYTHING = Structural(
     [
         (["a", "b"], []),
         (["a", "a", "b", "a"], ['l[1]: Duplicate value: "a"']),
-        ([1, True, 1.0, "1"], []),
+        ([1, True, "1"], []),
+        ([1, 1.0], ["l[1]: Duplicate value: 1"]),  # upstream accepts it, and then stores [1, 1]
         ([{"a": 1, "b": 2}, {"b": 2, "a": 1}], ['l[1]: Duplicate value: {"a":1,"b":2}']),
         ([[1], [], [1]], ["l[2]: Duplicate value: [1]"]),
     ],
