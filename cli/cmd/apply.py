@@ -17,8 +17,8 @@ from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json, with_last_a
 from minik8s.cli.resource.recorder import recorded
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.formats import jsontext
-from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+from minik8s.componentbase.formats import jsontext, jsonvalue
+from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ApplyOptions
@@ -216,15 +216,13 @@ def _warn_of_missing_annotation(item: builder.Info) -> None:
 
 def merge(item: builder.Info, modified: Object, live: Object) -> tuple[Any, str]:
     """Return the three-way patch that turns ``live`` into ``modified``, and its media type."""
-    from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
+    from minik8s.apimachinery.patch import PatchError, create
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 
     resource = item.resource
     schema = schema_of_kind(resource.group, resource.version, resource.kind)
-    if schema is None:
-        return json_merge.three_way(last_applied(live), modified, live), MERGE_PATCH
     try:
-        return strategic_diff.three_way(last_applied(live), modified, live, schema), STRATEGIC_MERGE_PATCH
+        return create.three_way(last_applied(live), modified, live, schema)
     except PatchError as error:
         raise CliError(f'error when creating patch for {item.label} from "{item.source}": {error}') from None
 
@@ -242,4 +240,4 @@ def _check_conflicts(item: builder.Info, patch: Object, live: Object) -> None:
 def _conflicts(first: Any, second: Any) -> bool:
     if isinstance(first, dict) and isinstance(second, dict):
         return any(_conflicts(first[key], second[key]) for key in first.keys() & second.keys())
-    return bool(first != second)
+    return not jsonvalue.equal(first, second)

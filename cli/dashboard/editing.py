@@ -11,13 +11,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
-from minik8s.apimachinery.schema.definitions import schema_of_kind
 from minik8s.cli.dashboard import _conflicts, _secrets
 from minik8s.cli.printers.printing import dump_yaml, without_managed_fields
-from minik8s.cli.resource import manifests
+from minik8s.cli.resource import manifests, patching
 from minik8s.cli.util.errors import CliError
-from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError, Client
+from minik8s.kubeclient.rest import ApiError, Client
 
 #: Tries of a patch whose object changes between our read and our write.
 _ATTEMPTS = 5
@@ -111,14 +109,7 @@ def _patch(original: Object, modified: Object) -> tuple[Object, str]:
     """Return the patch that turns ``original`` into ``modified``, and its content type."""
     if _identity(modified) != _identity(original):
         raise CliError("apiVersion, kind, name and namespace cannot be changed")
-    group, _, version = original["apiVersion"].rpartition("/")
-    schema = schema_of_kind(group, version, original["kind"])
-    if schema is None:
-        return json_merge.diff(original, modified), MERGE_PATCH
-    try:
-        return strategic_diff.two_way(original, modified, schema), STRATEGIC_MERGE_PATCH
-    except PatchError as error:
-        raise CliError(str(error)) from None
+    return patching.two_way(original, modified)
 
 
 def _identity(obj: Object) -> tuple[Any, ...]:

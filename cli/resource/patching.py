@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.patch import PatchError, json_merge, json_patch, strategic, strategic_diff
+from minik8s.apimachinery.patch import PatchError, create, json_merge, json_patch, strategic
 from minik8s.apimachinery.schema.definitions import schema_of_kind
 from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
@@ -19,11 +19,8 @@ def _group_version_kind(obj: Object) -> tuple[str, str, str]:
 
 def two_way(original: Object, modified: Object) -> tuple[Any, str]:
     """Return the patch that turns ``original`` into ``modified``, and its media type."""
-    schema = schema_of_kind(*_group_version_kind(original))
-    if schema is None:
-        return json_merge.diff(original, modified), MERGE_PATCH
     try:
-        return strategic_diff.two_way(original, modified, schema), STRATEGIC_MERGE_PATCH
+        return create.two_way(original, modified, schema_of_kind(*_group_version_kind(original)))
     except PatchError as error:
         raise CliError(str(error)) from None
 

@@ -248,13 +248,8 @@ class NodeRegistration:
             return node
         for amounts in {"capacity", "allocatable"} & patch.keys():
             patch[amounts] = {**dict.fromkeys(old.get(amounts) or ()), **patch[amounts]}
-        if "addresses" in patch:
-            removed_types = [a["type"] for a in old.get("addresses") or [] if a not in new["addresses"]]
-            current_types = {a["type"] for a in new["addresses"]}
-            patch["addresses"] = [
-                *patch["addresses"],
-                *({"$patch": "delete", "type": t} for t in removed_types if t not in current_types),
-            ]
+        if "addresses" in patch:  # as upstream, because their merge key is the type, which two addresses may share
+            patch["addresses"] = [*patch["addresses"], {"$patch": "replace"}]
         return await self._nodes.patch(
             self._options.node_name, {"status": patch}, content_type=STRATEGIC_MERGE_PATCH, subresource="status"
         )

@@ -1,22 +1,19 @@
-"""Compute strategic merge patches, for ``kubectl apply`` and status writers.
+"""Compute strategic merge patches. Upstream: ``CreateThreeWayMergePatch``.
 
-``two_way`` diffs two objects. ``three_way`` patches the live object towards the desired one and deletes only fields
-of the last applied configuration, so fields set by others are kept.
+``three_way`` patches the live object towards the desired one and deletes only fields of the last applied
+configuration, so fields set by others are kept. Clients call it through ``create``, which handles repeated merge keys.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Hashable
 from typing import Any
 
 from minik8s.apimachinery.patch import Json, PatchError
+from minik8s.apimachinery.patch.repeated_keys import first_occurrence
 from minik8s.apimachinery.patch.strategic import below, element_schema, field_of, strategy_of
 from minik8s.apimachinery.schema.definitions import Field, Schema
+from minik8s.componentbase.formats import jsonvalue
 
 Map = dict[str, Json]
-
-
-def two_way(original: Map, modified: Map, schema: Schema) -> Map:
-    """Return the patch for which ``apply(original, patch) == modified``; {} if they are equal."""
-    return _diff_maps(original, modified, original, schema, retain=False)
 
 
 def three_way(last: Map, modified: Map, live: Map, schema: Schema) -> Map:
@@ -31,17 +28,17 @@ def _diff_maps(current: Map, modified: Map, owned: Map, schema: Schema, *, retai
     """Diff two maps: changes are relative to ``current``, and only keys in ``owned`` are deleted."""
     patch: Map = {}
     for key, new in modified.items():
-        if key not in current or type(current[key]) is not type(new):
+        if key not in current:
             patch[key] = new
             continue
         old = current[key]
         applied = owned.get(key)
         field = field_of(schema, key)
-        if isinstance(new, dict):
+        if isinstance(new, dict) and isinstance(old, dict):
             _diff_map_field(patch, key, old, new, applied if isinstance(applied, dict) else {}, schema, field)
-        elif isinstance(new, list):
+        elif isinstance(new, list) and isinstance(old, list):
             _diff_list_field(patch, key, old, new, applied if isinstance(applied, list) else [], schema, field)
-        elif old != new:
+        elif not jsonvalue.equal(old, new):
             patch[key] = new
     patch.update((key, None) for key in owned if key not in modified)
     has_other_keys = any(value is not None and key not in modified for key, value in current.items())
@@ -56,7 +53,7 @@ def _diff_map_field(
 ) -> None:
     """Add to ``patch`` the changes to the map under ``key``. ``applied`` is its last applied value."""
     if strategy_of(field) == "replace":
-        if old != new:
+        if not jsonvalue.equal(old, new):
             patch[key] = new
         return
     inner = _diff_maps(old, new, applied, below(schema, field), retain=_retains(field))
@@ -73,7 +70,7 @@ def _diff_list_field(
 ) -> None:
     """Add to ``patch`` the changes to the list under ``key``. ``applied`` is its last applied value."""
     if strategy_of(field) != "merge":
-        if old != new:
+        if not jsonvalue.equal(old, new):
             patch[key] = new
     elif field is not None and any(isinstance(v, dict) for v in (*old, *new, *applied)):
         _diff_keyed_lists(patch, key, old, new, applied, element_schema(below(schema, field)), field)
@@ -108,6 +105,10 @@ def _diff_keyed_lists(
         if inner:
             changes.append({**inner, merge_key: element[merge_key]})
 
+    # An element that the configuration has once must not be overridden by a later one of the same name.
+    owned |= {
+        name: item for name, item in current.items() if jsonvalue.key(first_occurrence(item[merge_key])) in desired
+    }
     deleted = [{"$patch": "delete", merge_key: item[merge_key]} for name, item in owned.items() if name not in desired]
     if changes or deleted:
         patch[key] = changes + deleted
@@ -120,11 +121,11 @@ def _is_reordered(old: Collection[Json], new: Collection[Json]) -> bool:
     return [value for value in old if value in new] != [value for value in new if value in old]
 
 
-def _by_key(elements: list[Json], key: str) -> dict[str, Map]:
+def _by_key(elements: list[Json], key: str) -> dict[Hashable, Map]:
     """Index list elements by merge key, in order. For a duplicate key the last element wins."""
-    indexed: dict[str, Map] = {}
+    indexed: dict[Hashable, Map] = {}
     for element in elements:
         if not isinstance(element, dict) or key not in element:
             raise PatchError(f"an element of a merged list does not contain declared merge key: {key}")
-        indexed[repr(element[key])] = element
+        indexed[jsonvalue.key(element[key])] = element
     return indexed

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.apimachinery.patch import PatchError
 from minik8s.apimachinery.patch.strategic import apply
-from minik8s.apimachinery.patch.strategic_diff import three_way, two_way
+from minik8s.apimachinery.patch.strategic_diff import three_way
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apimachinery.schema import Schema, decode, schema_for
 from tests.apimachinery.objects import mergeable
@@ -141,9 +141,9 @@ def test_applying_a_computed_patch_yields_the_new_object(kind: tuple[str, str]) 
     for seed in range(150):
         random = Random(seed)
         original, modified = normal(mergeable(of, random), of), normal(mergeable(of, random), of)
-        patch = two_way(original, modified, of)
+        patch = three_way(original, modified, original, of)
         assert normal(apply(original, patch, of), of) == modified, seed
-        assert two_way(modified, modified, of) == {}
+        assert three_way(modified, modified, modified, of) == {}
 
 
 @pytest.mark.parametrize("kind", [("apps/v1", "Deployment"), ("v1", "Pod"), ("v1", "Service")])
