@@ -29,7 +29,6 @@ from minik8s.kubelet._balancers import LoopbackBalancers, SandboxNetworks
 from minik8s.kubelet._containerized import desktop, rootdir
 from minik8s.kubelet._devices import DevicePlugins
 from minik8s.kubelet._freshnode import FreshNodePods
-from minik8s.kubelet._policywait import PolicyWait
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
@@ -66,6 +65,7 @@ from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.pods.prerequisites import Prerequisites
 from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.pods.worker import PodWorker
+from minik8s.kubelet.policywait import PolicyWait
 from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.references import ReferenceManager
@@ -301,6 +301,7 @@ class Kubelet:
         self.nodes.on(self._node_changed, lambda _, node: self._node_changed(node), self._node_deleted)
         self._api_pods = FreshNodePods(self.pods, self.nodes, options.node_name, self.workers.uids)
         self._routes = self._new_route_syncer()
+        self._policy_wait = self._new_policy_wait()
         self._balancers = self._new_loopback_balancers()
 
     def _new_loopback_balancers(self) -> LoopbackBalancers | None:
@@ -321,8 +322,9 @@ class Kubelet:
         )
 
     def _new_policy_wait(self) -> PolicyWait:
-        has_builtin_network = self._routes is not None and not self.options.cni_conf_dir
-        return PolicyWait(self.options.node_name, self.options.network_credential if has_builtin_network else "")
+        options = self.options
+        is_ours = options.network_policies_enforced and not (options.disable_default_cni or options.cni_conf_dir)
+        return PolicyWait(options.node_name, options.network_credential if is_ours else "", self.events.event)
 
     def _new_pod_sync(self, runtime_name: str) -> tuple[PodDispatcher, Housekeeping, ShutdownServer]:
         """Build the parts that start, stop and clean up pods. Call after the runtime has reported its features."""
@@ -361,7 +363,7 @@ class Kubelet:
             PodWorker,
             cache=cache,
             prerequisites=prerequisites,
-            wait_for_policies=self._new_policy_wait().wait,
+            wait_for_policies=self._policy_wait.wait,
             runner=runner,
             prober=self.prober,
             reporter=reporter,
@@ -434,7 +436,13 @@ class Kubelet:
     async def _run_with_api_server(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:
         # Informers and registration back off on errors, so start them only once the API server is ready.
         await self.client.wait_ready()
-        background = [self.pods.run(), self.services.run(), self.nodes.run(), self.events.run()]
+        background = [
+            self.pods.run(),
+            self.services.run(),
+            self.nodes.run(),
+            self.events.run(),
+            self._policy_wait.run(),
+        ]
         if self._routes is not None:
             background.append(self._routes.run())
         if self._balancers is not None:

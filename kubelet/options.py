@@ -165,7 +165,10 @@ class Options(Connecting, TlsOptions, Logging):
 
     kubeconfig: str = flag("", "kubeconfig file for the API server", required=True)
     network_kubeconfig: str = flag(
-        "", "kubeconfig that may watch all Nodes, for routes; defaults to network.conf beside --kubeconfig"
+        "", "kubeconfig that may watch all Nodes and NetworkPolicies; defaults to network.conf beside --kubeconfig"
+    )
+    network_policies_enforced: bool = flag(
+        True, "false to start a pod that a NetworkPolicy selects without waiting for the proxy's rules"
     )
     node_name: str = flag("", "name of the Node; defaults to the hostname", name="hostname-override", read=_node_name)
     node_ips: list[str] = flag("", "IP addresses of the node; detected by default", name="node-ip", read=_addresses)

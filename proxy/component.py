@@ -237,9 +237,10 @@ async def _start_dns(
 
 
 async def _enforce_policies(options: Options, client: Client, node: str) -> None:
-    if options.mode.is_in_userspace:
-        await policies.leave_unenforced(node)
-        return
+    if options.mode.is_in_userspace or not options.network_policies_enforced:
+        if not options.mode.is_in_userspace:
+            await policies.remove_stale_rules(_versions(options))
+        await asyncio.Event().wait()
     pod_cidr = by_family(options.cluster_cidr).get(4, "")
     await policies.enforce(
         client,

@@ -74,6 +74,7 @@ class Options(Connecting, Logging):
     ingress_address: str = flag(
         "", "address of the built-in Ingress controller, which NetworkPolicies take for those that it stands in for"
     )
+    network_policies_enforced: bool = flag(True, "false to leave NetworkPolicies without effect")
     resolv_conf: str = flag("/etc/resolv.conf", "file that lists the upstream DNS servers")
     healthz_bind_address: str = flag("0.0.0.0:10256", "address of the health endpoint")
     metrics_bind_address: str = flag("127.0.0.1:10249", "address of the metrics endpoint")

@@ -24,6 +24,7 @@ from minik8s.apiserver.admission.ingresses import DefaultIngressClass
 from minik8s.apiserver.admission.limitranger import LimitRanger
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.namespaces import NamespaceLifecycle
+from minik8s.apiserver.admission.networkpolicies import RefuseNetworkPolicies
 from minik8s.apiserver.admission.noderestriction import NodeRestriction
 from minik8s.apiserver.admission.persistentvolumes import (
     DefaultStorageClass,
@@ -80,6 +81,8 @@ def plugins(context: Context) -> list[Plugin]:
     # These cannot be disabled: upstream implements them in the kinds' strategies.
     chain += [CertificateRequestor(), PodCertificateSigning(context.authorizer)]
     chain += [AdminAccess(Lister(context.endpoint("", "namespaces").cache)), ClaimStatus(context.authorizer)]
+    if context.options.refuse_network_policies:
+        chain.append(RefuseNetworkPolicies())
     if context.authorizer.uses_roles:
         chain.append(Escalation(context.authorizer))
     return [*chain, ParamAuthorization(context)]

@@ -42,7 +42,7 @@ TABLE = (
 NETWORK_POLICIES = Row(
     "networking.k8s.io",
     "networkpolicies",
-    "this cluster does not enforce NetworkPolicies, so this one has no effect; to see why: mk8s doctor",
+    "NetworkPolicies are switched off in this cluster, so this one has no effect",
 )
 
 

@@ -33,6 +33,7 @@ def components(config: Config) -> States:
             return disk_state
         provider = provider_of(home)
         is_unfiltered = provider.shares_host_network or bool(provider.spec.iptables_limitations)
+        is_unfiltered = is_unfiltered or not provider.spec.has_addon("networkPolicies")
         states = {}
         for name, state in provider.states().items():
             ignores_policies = is_unfiltered and name.startswith("proxy")

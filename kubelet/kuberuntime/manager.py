@@ -149,7 +149,7 @@ class KubeRuntimeManager:
             assert sandbox is not None, "actions without create_sandbox require an existing sandbox"
             sandbox_id = sandbox.id
         self._write_hosts(pod)
-        is_first_start = actions.create_sandbox or not self._cache.pod(pod["metadata"]["uid"]).containers
+        is_first_start = all(c.pod_sandbox_id != sandbox_id for c in self._cache.pod(pod["metadata"]["uid"]).containers)
         if before_containers is not None and is_first_start:
             await interruptible(before_containers())
         retry_delays = []

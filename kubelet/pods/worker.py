@@ -65,7 +65,7 @@ class PodWorker:
     Call ``update(pod)`` with each new version, ``deleted()`` when it is gone from the API, and ``wake()`` for any
     other change. ``on_gone`` runs once the pod is fully cleaned up. With ``resync`` false, a pod that needs nothing
     is not synced periodically and has no timer. ``wait_for_policies`` is the node's
-    :meth:`minik8s.kubelet._policywait.PolicyWait.wait`.
+    :meth:`minik8s.kubelet.policywait.PolicyWait.wait`.
     """
 
     def __init__(

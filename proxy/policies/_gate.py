@@ -1,11 +1,12 @@
 """The proxy's end of :mod:`minik8s._policies.gate`, at which the kubelet waits until the rules cover a new pod."""
 
 import asyncio
+import contextlib
 import logging
 import socket
 from collections.abc import Callable, Collection, Sequence
 
-from minik8s._policies.gate import socket_name
+from minik8s._policies.gate import Answer, socket_name
 
 log = logging.getLogger(__name__)
 
@@ -18,7 +19,8 @@ class Gate:
     def __init__(self, node: str, families: Sequence[int], is_needed: Callable[[], bool]) -> None:
         self._node = node
         self._is_needed = is_needed
-        self._covered: dict[int, Collection[tuple[str, str]]] = dict.fromkeys(families, ())
+        self._families = families
+        self._covered: dict[int, Collection[tuple[str, str]]] = {}  # of the families whose rules are written
         self._listener: socket.socket | None = None
         self._waiting: dict[socket.socket, list[str]] = {}  # the words of each one's message, once it has come
 
@@ -38,17 +40,18 @@ class Gate:
         asyncio.get_running_loop().add_reader(listener, self._accept, listener)
         self._listener = listener
 
-    def stop(self) -> None:
-        """Release the pods that wait, and let new ones start at once."""
+    def stop(self, answer: Answer = Answer.NONE) -> None:
+        """Stop listening, and give the pods that wait this answer."""
+        self._covered.clear()
         if self._listener is not None:
             self._close(self._listener)
             self._listener = None
         for connection in list(self._waiting):
-            self._close(connection)
+            self._answer(connection, answer)
 
     def stop_unless_needed(self) -> None:
         if not self._is_needed():
-            self.stop()
+            self.stop(Answer.NO_POLICIES)
 
     def record(self, family: int, covered: Collection[tuple[str, str]]) -> None:
         """Release the pods that the rules now cover. ``covered`` has the key and the IP of each in one family."""
@@ -75,12 +78,17 @@ class Gate:
             self._close(connection)
 
     def _release_if_covered(self, connection: socket.socket) -> None:
-        if not self._waiting[connection]:
+        if not self._waiting[connection] or len(self._covered) < len(self._families):
             return
         key, *ips = self._waiting[connection]
         by_family = {6 if ":" in ip else 4: ip for ip in ips}
         if all((key, by_family[family]) in self._covered[family] for family in by_family.keys() & self._covered.keys()):
-            self._close(connection)
+            self._answer(connection, Answer.COVERED)
+
+    def _answer(self, connection: socket.socket, answer: Answer) -> None:
+        with contextlib.suppress(ConnectionError):  # the kubelet has given up
+            connection.send(answer.value)
+        self._close(connection)
 
     def _close(self, connection: socket.socket) -> None:
         self._waiting.pop(connection, None)

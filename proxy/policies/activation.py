@@ -52,7 +52,7 @@ async def enforce(
             gate.stop_unless_needed()
             existed_at_start = has_policy.is_set()
             if not existed_at_start:
-                await _remove_stale_rules(families)
+                await remove_stale_rules(families)
                 await has_policy.wait()
             from minik8s.proxy.policies._dns import ClusterDns
             from minik8s.proxy.policies.enforcer import Enforcer, run
@@ -65,13 +65,8 @@ async def enforce(
             await run(enforcers, client, closed=existed_at_start, ingress_address=ingress_address)
 
 
-async def leave_unenforced(node: str) -> None:
-    """Tell the kubelet that no pod need wait for rules, until cancelled."""
-    with announce_proxy(node):
-        await asyncio.Event().wait()
-
-
-async def _remove_stale_rules(families: Sequence[int]) -> None:
+async def remove_stale_rules(families: Sequence[int]) -> None:
+    """Remove the rules that an earlier proxy left, or log why that fails."""
     try:
         await clean_up(families)
     except (ProgramError, OSError) as error:

@@ -39,7 +39,7 @@ async def test_a_kind_without_a_controller_warns_until_one_is_installed(api: Api
     await api.http.delete(classes)
 
 
-async def test_a_network_policy_warns_where_none_is_enforced(
+async def test_a_network_policy_warns_where_they_are_switched_off(
     server: ApiServer, api: Api, namespace: str, tmp_path: Path
 ) -> None:
     path = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies?dryRun=All"
@@ -53,4 +53,23 @@ async def test_a_network_policy_warns_where_none_is_enforced(
     finally:
         other.stop()
     assert answer.status_code == 201
-    assert "does not enforce NetworkPolicies" in answer.headers["warning"]
+    assert "switched off" in answer.headers["warning"]
+
+
+async def test_new_network_policies_are_refused_where_none_can_be_enforced_and_stored_ones_stay(
+    server: ApiServer, api: Api, namespace: str, tmp_path: Path
+) -> None:
+    path = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies"
+    stored = await api.create(path, {"metadata": {"name": "stored"}, "spec": {"podSelector": {}}})
+    other = ApiServer(tmp_path, server.store, server.pki, *server.flags, "--refuse-network-policies")
+    try:
+        other.start()
+        async with http_client(other, headers={"authorization": f"Bearer {TOKEN}"}) as client:
+            refusal = await client.post(path, json={"metadata": {"name": "new"}, "spec": {"podSelector": {}}})
+            stored["spec"]["podSelector"] = {"matchLabels": {"app": "web"}}
+            assert (await client.put(f"{path}/stored", json=stored)).status_code == 200
+            assert (await client.delete(f"{path}/stored")).status_code == 200
+    finally:
+        other.stop()
+    assert refusal.status_code == 403
+    assert "addons: {networkPolicies: false}" in refusal.json()["message"]

@@ -1,30 +1,29 @@
-"""On a node whose proxy has not started yet, only the pods that a NetworkPolicy selects wait."""
+"""A pod that a NetworkPolicy selects waits for the rules, however long that takes. No other pod needs the proxy."""
 
 import asyncio
 import contextlib
-import logging
 import uuid
 
 import pytest
 
 from minik8s._policies import gate
-from minik8s.kubelet import _policywait
+from minik8s.kubelet import policywait
 from minik8s.kubelet.component import Kubelet
 from minik8s.proxy.policies import _backends, activation
+from minik8s.proxy.policies._gate import Gate
 
 pytestmark = pytest.mark.linux
 
 
 @pytest.fixture
-async def start(node, api_server, tmp_path, monkeypatch, caplog):
+async def start(node, api_server, tmp_path, monkeypatch):
     """Return a function that starts the kubelet with the pod network's credential. A policy selects the pod web."""
     name = f"\0{uuid.uuid4()}"  # other tests' nodes have this one's name
     for module in ("minik8s._policies.gate", "minik8s.proxy.policies._gate"):
         monkeypatch.setattr(f"{module}.socket_name", lambda _: name)
     monkeypatch.setattr(gate, "TIMEOUT", 300)
-    monkeypatch.setattr(_policywait, "_LIST_SECONDS", 300)
+    monkeypatch.setattr(policywait, "_EVENT_SECONDS", 0.001)
     monkeypatch.setattr(Kubelet, "_new_route_syncer", lambda _: IdleRoutes())
-    caplog.set_level(logging.INFO, _policywait.__name__)
     policy = {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
@@ -55,13 +54,18 @@ async def running(coroutine):
         await asyncio.wait([task])
 
 
-async def create_waiting_pod(node, caplog, name="web"):
+async def create_waiting_pod(node, name="web", cause="NetworkPolicy deny selects this pod"):
     await node.create(name)
-    await node.until("the pod's wait", lambda: f"/{name}: waiting" in caplog.text or node.runtime.find("c", name))
+
+    async def has_event():
+        events = (await node.api.resource("v1", "events").list(node.namespace))["items"]
+        return any(cause in event["message"] for event in events) or node.runtime.find("c", name)
+
+    await node.until("the pod's wait", has_event)
     assert not node.runtime.find("c", name)
 
 
-async def test_selected_pod_starts_only_once_a_late_proxy_has_written_its_rules(node, start, caplog, monkeypatch):
+async def test_selected_pod_starts_only_once_a_late_proxy_has_written_its_rules(node, start, monkeypatch):
     is_started_at_each_write = []
 
     class Backend:
@@ -76,7 +80,7 @@ async def test_selected_pod_starts_only_once_a_late_proxy_has_written_its_rules(
 
     monkeypatch.setattr(_backends, "BACKENDS", {"fake": _backends.Entry(has_rules, lambda _: Backend())})
     await start()
-    await create_waiting_pod(node, caplog)
+    await create_waiting_pod(node)
     await node.create("other")
     await node.running("other")
     assert not node.runtime.find("c", "web")
@@ -85,22 +89,39 @@ async def test_selected_pod_starts_only_once_a_late_proxy_has_written_its_rules(
     assert next(is_started for pods, is_started in is_started_at_each_write if pods == 2) is False
 
 
-async def test_proxy_that_enforces_nothing_releases_the_pod(node, start, caplog):
+async def test_waiting_pod_starts_when_its_policy_is_deleted(node, start):
     await start()
-    await create_waiting_pod(node, caplog)
-    async with running(activation.leave_unenforced(node.name)):
-        await node.running("web")
+    await create_waiting_pod(node)
+    await node.api.resource("networking.k8s.io/v1", "networkpolicies").delete("deny", node.namespace)
+    await node.running("web")
 
 
-async def test_pod_waits_if_the_policies_cannot_be_listed(node, start, caplog):
+async def test_pod_waits_if_the_policies_cannot_be_listed(node, start):
     await start(user="nobody")
-    await create_waiting_pod(node, caplog, "other")
-    assert "cannot list the NetworkPolicies" in caplog.text
+    await create_waiting_pod(node, "other", "has read the NetworkPolicies yet")
 
 
-async def test_pod_starts_on_a_node_that_never_gets_a_proxy(node, start, monkeypatch):
-    monkeypatch.setattr(_policywait, "_PROXY_START_SECONDS", 1.0)
-    await start()
+async def test_selected_pod_waits_for_a_proxy_that_has_not_seen_the_policy(node, start):
+    with gate.announce_proxy(node.name):
+        await start()
+        await node.create("other")
+        await node.running("other")
+        await create_waiting_pod(node)
+
+
+async def test_selected_pod_outwaits_a_proxy_that_cannot_write_its_rules(node, start, monkeypatch):
+    monkeypatch.setattr(gate, "TIMEOUT", 0.01)
+    silent = Gate(node.name, [4], lambda: True)
+    silent.start()
+    try:
+        await start()
+        await create_waiting_pod(node)
+    finally:
+        silent.stop()
+
+
+async def test_no_pod_waits_where_policies_are_switched_off(node, start):
+    await start("--network-policies-enforced=false")
     await node.create("web")
     await node.running("web")
 

@@ -120,8 +120,9 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
         flags += flags_of(enable_resource_metrics="false")
     if not spec.has_addon("dashboard"):
         flags += flags_of(enable_dashboard="false")
-    if spec.node_names and not (spec.has_kernel_rules or spec.has_own_cni):
-        flags += flags_of(network_policies_enforced="false")
+    flags += _policy_switch(spec)
+    if spec.node_names and spec.has_addon("networkPolicies") and not (spec.has_kernel_rules or spec.has_own_cni):
+        flags += flags_of(refuse_network_policies="true")
     if spec.config.fault_injection:
         flags += flags_of(enable_fault_injection="true")
     if "," in str(etcd_flags["etcd_servers"]):
@@ -130,6 +131,10 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
         flags += flags_of(advertise_port=spec.api_port_of(LOAD_BALANCER))
     readyz = f"https://127.0.0.1:{spec.api_port_of(name)}/readyz"
     result.processes.append(Process(name, "minik8s.apiserver", flags, API, readyz))
+
+
+def _policy_switch(spec: Spec) -> tuple[str, ...]:
+    return () if spec.has_addon("networkPolicies") else flags_of(network_policies_enforced="false")
 
 
 def api_sans(spec: Spec) -> tuple[str, ...]:
@@ -249,6 +254,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         tls_private_key_file=home.pki / f"kubelet-{node}-server.key",
         client_ca_file=home.pki / "ca.crt",
     )
+    kubelet_flags += _policy_switch(spec)
     if spec.has_own_cni:
         kubelet_flags += flags_of(disable_default_cni="true")
     has_kernel_rules = spec.has_kernel_rules  # then Services bind no ports
@@ -266,6 +272,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         healthz_bind_address=f"{'0.0.0.0' if has_kernel_rules else address}:{health_port}",
         metrics_bind_address=f"127.0.0.1:{metrics_port}",
     )
+    proxy_flags += _policy_switch(spec)
     if has_kernel_rules and spec.has_addon("ingress") and spec.config.ingress_stand_in:
         # A joined machine's view of the spec would give its own address for any node.
         proxy_flags += flags_of(ingress_address=Spec.node_address(spec, "gateway-0"))

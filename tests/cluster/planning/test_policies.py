@@ -14,7 +14,7 @@ def planned(name, **fields):
 
 
 @pytest.mark.parametrize(
-    ("fields", "warns"),
+    ("fields", "refuses"),
     [
         ({"bridged": True}, False),
         ({"bridged": True, "iptables": False, "nftables": True}, False),
@@ -22,8 +22,16 @@ def planned(name, **fields):
         ({"bridged": False}, True),
     ],
 )
-def test_api_server_warns_exactly_where_no_packet_filter_enforces_them(fields, warns):
-    assert ("network-policies-enforced" in planned("apiserver-0", **fields)) == warns
+def test_api_server_refuses_them_exactly_where_no_packet_filter_enforces_them(fields, refuses):
+    assert ("refuse-network-policies" in planned("apiserver-0", **fields)) == refuses
+
+
+@pytest.mark.parametrize("process", ["apiserver-0", "kubelet-node-1", "proxy-node-1"])
+def test_only_the_user_switches_them_off(process):
+    assert "network-policies-enforced" not in planned(process, bridged=False)
+    switched_off = planned(process, bridged=False, settings={"disabled-addons": ["networkPolicies"]})
+    assert switched_off["network-policies-enforced"] == "false"
+    assert "refuse-network-policies" not in switched_off
 
 
 def test_proxy_knows_the_ingress_controller_only_if_that_may_stand_in():

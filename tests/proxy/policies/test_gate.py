@@ -45,7 +45,7 @@ class Proxy:
 
     async def arrive(self, name, *ips):
         """Return the task in which a kubelet waits, once the gate has read its message."""
-        waiting = asyncio.create_task(gate.wait(self.node, f"x/{name}", ips, lambda: True))
+        waiting = asyncio.create_task(gate.ask(self.node, f"x/{name}", ips, lambda: True))
         await eventually_async(lambda: self.holds(name), "the kubelet's message")
         return waiting
 
@@ -83,11 +83,12 @@ async def test_pod_waits_until_the_rules_of_both_families_have_it(proxy):
         assert proxy.holds("a")
         await enforcer.sync()
     assert not proxy.holds("a")
-    await waiting
+    assert await waiting is gate.Answer.COVERED
 
 
 async def test_pod_does_not_start_under_the_rules_of_its_addresss_last_owner(proxy):
     enforcer = proxy.enforcers[0]
+    await proxy.enforcers[1].sync()
     enforcer.pod_changed(pod("x", "old", "10.244.0.1"))
     await enforcer.sync()
     waiting = await proxy.arrive("new", "10.244.0.1")
@@ -96,7 +97,7 @@ async def test_pod_does_not_start_under_the_rules_of_its_addresss_last_owner(pro
     assert proxy.holds("new")
     enforcer.pod_deleted(pod("x", "old", "10.244.0.1"))
     await enforcer.sync()
-    await waiting
+    assert await waiting is gate.Answer.COVERED
 
 
 async def test_failed_write_releases_no_pod(proxy, recorder):
@@ -114,11 +115,22 @@ async def test_no_pod_waits_or_is_published_early_once_the_last_policy_is_gone(p
     waiting = await proxy.arrive("a", "10.244.0.1")
     proxy.policies.objects = []
     await proxy.enforcers[0].sync()
-    await waiting
-    await gate.wait(proxy.node, "x/b", ["10.244.0.2"], lambda: pytest.fail("published"))
+    assert await waiting is gate.Answer.NO_POLICIES
+    await gate.ask(proxy.node, "x/b", ["10.244.0.2"], lambda: pytest.fail("published"))
 
 
-async def test_pod_starts_if_the_proxy_does_not_answer(proxy, monkeypatch, caplog):
+async def test_neither_silence_nor_the_proxys_end_counts_as_an_answer(proxy, monkeypatch):
+    waiting = await proxy.arrive("a", "10.244.0.1")
     monkeypatch.setattr(gate, "TIMEOUT", 0.01)
-    await gate.wait(proxy.node, "x/a", ["10.244.0.1"], lambda: True)
-    assert "x/a: starting, although" in caplog.text
+    assert await gate.ask(proxy.node, "x/b", ["10.244.0.2"], lambda: True) is gate.Answer.NONE
+    proxy.gate.stop()
+    assert await waiting is gate.Answer.NONE
+
+
+async def test_pod_whose_address_cannot_be_published_waits_until_any_rules_are_written(proxy):
+    waiting = asyncio.create_task(gate.ask(proxy.node, "x/a", ["10.244.0.1"], lambda: False))
+    await eventually_async(lambda: proxy.holds("a"), "the kubelet's message")
+    for enforcer in proxy.enforcers:
+        assert proxy.holds("a")
+        await enforcer.sync()
+    assert await waiting is gate.Answer.COVERED

@@ -354,6 +354,8 @@ async def _published_port(session: Session) -> str:
 async def _policy(session: Session) -> str:
     if session.provider.shares_host_network or session.spec.iptables_limitations:
         raise Skipped("this cluster does not enforce NetworkPolicies")
+    if not session.spec.has_addon("networkPolicies"):
+        raise Skipped("NetworkPolicies are switched off")
     if session.spec.has_own_cni:
         raise Skipped("your network plugin decides whether NetworkPolicies are enforced")
     target, client, *_ = session.servers

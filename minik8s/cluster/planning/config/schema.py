@@ -207,6 +207,7 @@ class Addons(_Model):
     metrics: bool = True
     dns: bool = True
     dashboard: bool = True
+    networkPolicies: bool = True
 
 
 class Snapshots(_Model):

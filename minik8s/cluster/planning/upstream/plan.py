@@ -25,9 +25,17 @@ _ONLY_OURS = {
         "enable-resource-metrics",
         "etcd-cluster-id-file",
         "network-policies-enforced",
+        "refuse-network-policies",
     ),
-    "kubelet": ("cluster-cidr", "disable-default-cni", "network-kubeconfig"),
-    "proxy": ("cluster-dns", "cluster-domain", "host-address", "ingress-address", "pod-bridge-interface"),
+    "kubelet": ("cluster-cidr", "disable-default-cni", "network-kubeconfig", "network-policies-enforced"),
+    "proxy": (
+        "cluster-dns",
+        "cluster-domain",
+        "host-address",
+        "ingress-address",
+        "network-policies-enforced",
+        "pod-bridge-interface",
+    ),
 }
 #: Ports in a node's network namespace.
 _CONTAINERD_PORT = 1338
