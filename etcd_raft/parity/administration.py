@@ -16,7 +16,7 @@ from minik8s.etcd_raft.parity.hashing import hash_all, hash_keys
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import ConfChangeContext, Request
 from minik8s.etcd_raft.raft.messages import ConfChange, ConfChangeType
-from minik8s.etcd_raft.server.config import VERSION
+from minik8s.etcd_raft.server.config import VERSION, is_member_url
 from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.membership import member_id
 from minik8s.etcd_raft.server.services import Services
@@ -28,6 +28,11 @@ _MAX_LEARNERS = 1
 
 def _quorum(voters: int) -> int:
     return voters // 2 + 1
+
+
+def _check_peer_urls(urls: Sequence[str]) -> None:
+    if not urls or not all(map(is_member_url, urls)):
+        raise errors.MEMBER_BAD_URLS
 
 
 class Cluster(Services):
@@ -47,8 +52,7 @@ class Cluster(Services):
 
     async def add(self, request: Any) -> bytes:
         urls = list(request.peerURLs)
-        if not urls or not all(url.startswith(("http://", "https://")) for url in urls):
-            raise errors.MEMBER_BAD_URLS
+        _check_peer_urls(urls)
         membership = self.state.membership
         id = member_id(urls, "", str(int(time.time())))
         if id in membership.members:
@@ -71,6 +75,7 @@ class Cluster(Services):
         return pb.MemberRemoveResponse(header=self._header(), members=result.value).SerializeToString()
 
     async def update(self, request: Any) -> bytes:
+        _check_peer_urls(request.peerURLs)
         self._check_known(request.ID)
         conflicting = [id for id in self.state.membership.by_peer_url(request.peerURLs) if id != request.ID]
         if conflicting:
@@ -109,11 +114,13 @@ class Cluster(Services):
     def _check_quorum_after(self, kind: ConfChangeType, id: int) -> None:
         """Reject a membership change that would leave too few live members for a quorum.
 
-        This is etcd's ``--strict-reconfig-check``.
+        This is etcd's ``--strict-reconfig-check``. The last voter stays even without that flag.
         """
+        voters = {member.ID for member in self.state.membership.members.values() if not member.isLearner}
+        if kind == ConfChangeType.REMOVE and voters == {id}:
+            raise errors.MEMBER_NOT_ENOUGH_STARTED
         if not self.member.config.strict_reconfig_check:
             return
-        voters = {member.ID for member in self.state.membership.members.values() if not member.isLearner}
         alive = set(filter(self._is_reachable, voters))
         if kind == ConfChangeType.ADD_VOTER and len(voters) > 1:
             # The new member is not running yet, but already raises the quorum.
@@ -123,7 +130,7 @@ class Cluster(Services):
                 raise errors.UNHEALTHY
         elif kind == ConfChangeType.REMOVE and id in voters:
             remaining = voters - {id}
-            if remaining and len(alive & remaining) < _quorum(len(remaining)):
+            if len(alive & remaining) < _quorum(len(remaining)):
                 raise errors.MEMBER_NOT_ENOUGH_STARTED
 
     def _is_reachable(self, id: int) -> bool:

@@ -129,11 +129,19 @@ def address(url: str) -> tuple[str, int]:
     return parts.hostname or "", parts.port or 0
 
 
+def is_member_url(url: str) -> bool:
+    """Return whether a URL has the form ``http(s)://HOST:PORT``."""
+    try:
+        parts = urlsplit(url)
+        return parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port is not None and not parts.path
+    except ValueError:
+        return False
+
+
 def _urls(text: str, flag: str) -> list[str]:
     urls = [url.rstrip("/") for url in text.split(",") if url]
     for url in urls:
-        parts = urlsplit(url)
-        if parts.scheme not in ("http", "https") or not parts.hostname or parts.port is None or parts.path:
+        if not is_member_url(url):
             raise ConfigError(f"{flag}: {url!r} is not of the form http(s)://HOST:PORT")
     return urls
 

@@ -328,3 +328,29 @@ async def test_survivor_serves_what_was_committed_and_not_its_own_uncommitted_re
             await _all_there(client, expected)
             assert [member.id for member in await client.member_list()] == [own_id]
         survivor.kill()
+
+
+async def test_the_only_member_stays_and_peer_urls_are_checked(one: ClusterProcesses) -> None:
+    await one.ready()
+    async with one.client() as client:
+        [member] = await client.member_list()
+
+        async def refusal(method, request):
+            with pytest.raises(EtcdError) as raised:
+                await client.connection.unary(f"/etcdserverpb.Cluster/{method}", request.SerializeToString(), 60.0)
+            return raised.value.details
+
+        assert "not enough started members" in await refusal("MemberRemove", pb.MemberRemoveRequest(ID=member.id))
+        for url in (
+            "http://127.0.0.1",
+            "http://127.0.0.1:1/raft",
+            "http://127.0.0.1:1/",
+            "ftp://127.0.0.1:1",
+            "http://[",
+        ):
+            assert "URLs are invalid" in await refusal("MemberAdd", pb.MemberAddRequest(peerURLs=[url], isLearner=True))
+            assert "URLs are invalid" in await refusal(
+                "MemberUpdate", pb.MemberUpdateRequest(ID=member.id, peerURLs=[url])
+            )
+        await client.put(b"after", b"1")
+        assert [each.id for each in await client.member_list()] == [member.id]
