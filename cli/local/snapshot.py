@@ -11,6 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import restored
 from minik8s.cluster.operations.recovery import snapshotrestore
 from minik8s.cluster.operations.store import repair, snapshots
+from minik8s.cluster.processes import snapshotschedule
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure, selection
@@ -80,6 +81,8 @@ def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
 
 def _save(home: Home, name: str) -> int:
     snapshots.file(home, name)  # validates the name
+    if snapshotschedule.is_scheduled(name):
+        raise ClusterError(f"{name} is named like a scheduled snapshot, and would be deleted like one: choose another")
     provider_of(home).require_running()
     snapshot = repair.take_snapshot(home)
     snapshots.save(home, name, snapshot)

@@ -159,6 +159,7 @@ WRITERS = {
         "snapshot save nightly",
         "snapshot restore nightly",
         "snapshots/nightly.json",
+        already="has a snapshot nightly already",
         after=("snapshot rm nightly",),
         meets=("snapshot restore nightly",),
         advice="mk8s snapshot rm nightly",

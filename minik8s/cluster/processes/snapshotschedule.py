@@ -37,6 +37,10 @@ def retention(spec: Spec, home: Home) -> int:
     return int(configured.get("keep", _KEEP)) if is_wanted else 0
 
 
+def is_scheduled(name: str) -> bool:
+    return bool(_NAME.fullmatch(name))
+
+
 def taken(home: Home) -> dict[int, Path]:
     """Return the files of the scheduled snapshots by number, oldest first."""
     files = home.path.glob("snapshots/*.json")

@@ -13,6 +13,7 @@ see every change, and components react as usual. The exceptions to an exact rest
 """
 
 import contextlib
+import os
 import re
 import uuid
 from base64 import b64decode, b64encode
@@ -161,7 +162,8 @@ def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list
 
     Controllers thus usually know their restored replica counts before pods are deleted; otherwise they briefly
     create extra ones. Within a step, namespaces and CRDs precede their contents and owners precede dependents, which
-    the garbage collector would otherwise delete as orphans.
+    the garbage collector would otherwise delete as orphans. A PersistentVolume is deleted before its claim, and written
+    after it, because a volume without its claim is reclaimed.
     """
     puts = []
     deletes = []
@@ -179,6 +181,7 @@ def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list
             if is_replaced or _rank(key) == _POD_RANK:
                 late_keys.add(key)
     early_puts, late_puts = _split_puts(puts, late_keys)
+    deletes.sort(key=lambda change: not change.key.startswith(f"{_ROOT}persistentvolumes/"))
     return [early_puts, deletes, late_puts]
 
 
@@ -214,7 +217,11 @@ def _generations(puts: list[Change]) -> dict[str, int]:
 
 
 def _owners(obj: dict[str, Any]) -> list[str]:
-    return [owner["uid"] for owner in obj.get("metadata", {}).get("ownerReferences") or []]
+    """Return the uids of an object's owners. A volume's claim counts as one."""
+    references = list(obj.get("metadata", {}).get("ownerReferences") or [])
+    if obj.get("kind") == "PersistentVolume":
+        references.append(obj["spec"].get("claimRef") or {})
+    return [reference["uid"] for reference in references if "uid" in reference]
 
 
 def _rank(key: str) -> int:
@@ -346,7 +353,13 @@ def oldest_first(home: Home) -> list[str]:
 
 
 def save(home: Home, name: str, snapshot: Snapshot) -> None:
+    """Save a new snapshot. Raises ClusterError if there is one of this name."""
     path = file(home, name)
+    if os.path.lexists(path):
+        raise ClusterError(
+            f"cluster {home.name} has a snapshot {name} already: choose another name, "
+            f"or first run mk8s snapshot rm {name} --name {home.name}"
+        )
     path.parent.mkdir(mode=0o700, exist_ok=True)
     content = orjson.dumps({key: _encoded(value) for key, value in snapshot.items()})
     statefile.write(path, content, durable=not home.temporary)

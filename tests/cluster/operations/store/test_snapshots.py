@@ -167,3 +167,34 @@ async def test_restore_retries_only_the_object_that_was_written_meanwhile(monkey
     monkeypatch.setattr(snapshots, "_commit", commit)
     assert await snapshots.restore(None, saved) == 3
     assert stored == dict.fromkeys(saved, (b"saved", 11)) | {contended: (b"saved", 12)}
+
+
+def claim_and_volume(uid):
+    claim = {"kind": "PersistentVolumeClaim", "metadata": {"uid": uid}}
+    volume = {"kind": "PersistentVolume", "metadata": {"uid": f"pv-{uid}"}, "spec": {"claimRef": {"uid": uid}}}
+    return {
+        "/registry/persistentvolumeclaims/default/data": orjson.dumps(claim),
+        f"/registry/persistentvolumes/pvc-{uid}": orjson.dumps(volume),
+    }
+
+
+@pytest.mark.parametrize(("then", "now"), [("", "new"), ("old", ""), ("old", "new")])
+def test_no_volume_is_without_its_claim_at_any_point_of_a_restore(then, now):
+    saved = claim_and_volume(then) if then else {}
+    stored = claim_and_volume(now) if now else {}
+    for step in snapshots.changes(saved, {key: (value, 1) for key, value in stored.items()}):
+        for change in step:
+            stored[change.key] = change.value
+            objects = [orjson.loads(value) for value in stored.values() if value]
+            claimed = {obj["spec"]["claimRef"]["uid"] for obj in objects if "spec" in obj}
+            assert claimed <= {obj["metadata"]["uid"] for obj in objects}
+    assert {key: value for key, value in stored.items() if value} == saved
+
+
+def test_a_snapshot_is_never_replaced(tmp_path):
+    home = Home("shop", tmp_path)
+    home.create()
+    snapshots.save(home, "before", {"/registry/a": b"1"})
+    with pytest.raises(ClusterError, match="mk8s snapshot rm before --name shop"):
+        snapshots.save(home, "before", {"/registry/a": b"2"})
+    assert snapshots.load(home, "before") == {"/registry/a": b"1"}

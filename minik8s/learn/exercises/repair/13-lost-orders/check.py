@@ -9,6 +9,9 @@ def _write(lab: Lab, name: str, data: dict[str, str]) -> None:
 
 
 def setup(lab: Lab) -> None:
+    for day in lab.mk8s("snapshot", "ls").split():
+        if day in ("monday", "tuesday", "wednesday", "thursday"):  # of an earlier attempt
+            lab.mk8s("snapshot", "rm", day)
     _write(lab, "orders", {"monday": _ORDERS["monday"]})
     lab.mk8s("snapshot", "save", "monday")
     _write(lab, "orders", _ORDERS)
