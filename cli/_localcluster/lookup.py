@@ -11,6 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.componentbase.auth.kubeconfig import Config, ConfigError
+from minik8s.componentbase.host import roots
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import ClusterNameFlags
@@ -38,7 +39,7 @@ def home_of(config: Config) -> Home | None:
     A cluster in another ``MK8S_HOME`` is found if the kubeconfig is in its directory.
     """
     folders = (Path(file).parent.resolve() for file in config.files)
-    candidates = [Home.at(folder) for folder in folders if (folder / "cluster.json").is_file()]
+    candidates = [Home.at(folder) for folder in folders if roots.has_spec(folder)]
     with contextlib.suppress(ClusterError, OSError):  # this user has no readable MK8S_HOME
         candidates += clusters()
     for home in candidates:

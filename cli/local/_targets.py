@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -30,7 +29,7 @@ def running_cluster(options: FaultOptions) -> Iterator[Home]:
     named = lookup.cluster_name(options)
     try:
         home = Home(selection.cluster(named))
-        if home.name != selection.COMPOSE and not (os.path.exists(home.spec_file) and faults.is_running(home)):
+        if home.name != selection.COMPOSE and not (home.exists() and faults.is_running(home)):
             verb = " ".join([options.command, *options.words, *(["--heal"] if "heal" in options.given else [])])
             if advice := sudo.running_elsewhere(named, verb):
                 raise ClusterError(advice)

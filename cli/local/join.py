@@ -88,7 +88,8 @@ def _join(options: JoinFlags) -> None:
         raise ClusterError("no cluster address: run mk8s token create --print-join-command on a control plane")
     name = "" if home.name == selection.DEFAULT else f" --name {home.name}"
     print(
-        f"\nThis machine is node {spec.node_names[0]}. mk8s status{name} shows it, mk8s down{name} leaves the cluster."
+        f"\nThis machine is node {spec.node_names[0]}. mk8s status{name} shows it, mk8s down{name} stops it, "
+        "and with --leave it leaves the cluster."
     )
 
 

@@ -1,6 +1,6 @@
 """Implements ``mk8s up`` and ``down`` on a machine that joined a remote cluster with ``mk8s join``.
 
-There, ``up`` restarts the machine's node, and ``down`` removes it from the cluster and sets its data aside.
+There, ``up`` restarts the machine's node, and ``down --leave`` removes it from the cluster and sets its data aside.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def up(options: UpFlags, progress: Progress) -> int:
 def leave(home: Home, *, purge: bool = False, grace_period: float | None = None) -> bool:
     """Drain this machine's nodes and take it out of its cluster. Return False if it stays, or is the whole cluster.
 
-    The machine that created the cluster leaves only with ``purge``, since a plain ``down`` has always just stopped it.
+    The machine that created the cluster leaves only with ``purge``.
     """
     from minik8s.cluster.operations.lifecycle.down import is_set_aside
 

@@ -271,14 +271,14 @@ def _print_next_steps(result: Result, *, merged: bool) -> None:
 
 def down(argv: list[str]) -> int:
     """Run ``mk8s down``."""
-    options: DownOptions = parser_for("down", exclusive=("purge", "keep-data")).parse_args(argv)
+    options: DownOptions = parser_for("down", exclusive=("purge", "leave", "keep-data")).parse_args(argv)
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cluster.operations.lifecycle.down import down as take_down
 
     try:
         named = options.name
-        options.name = selection.cluster(named, also_stopped=options.purge)
+        options.name = selection.for_purge(named) if options.purge else selection.cluster(named)
         home = Home(options.name)
         existed = home.is_marked()
         if not existed and not named and selection.clone_kubeconfig():
@@ -286,8 +286,12 @@ def down(argv: list[str]) -> int:
         is_clone = not existed and named == selection.COMPOSE and selection.clone()
         if not (existed and options.purge):
             _refuse_if_elsewhere(home, named, "down")  # never advise a purge of a cluster that is only a guess
-        only_stops = options.keep_data or (options.keep_boot and not options.purge)
-        leaves = existed and not only_stops
+        if options.leave and not joined_node.has_joined(home):
+            raise ClusterError(
+                f"this machine has joined no cluster {home.name}, so it cannot leave one; "
+                f"to stop that cluster: {_invocation()} down --name {home.name}"
+            )
+        leaves = existed and (options.leave or options.purge)
         has_left = leaves and joined_node.leave(home, purge=options.purge, grace_period=options.grace_period)
         warning = _purge_warning(home) if options.purge else ""
         try:
@@ -347,7 +351,7 @@ def status(argv: list[str]) -> int:
 
     try:
         name = selection.cluster(options.name)
-        if name != selection.COMPOSE and not os.path.exists(Home(name).spec_file):
+        if name != selection.COMPOSE and not Home(name).exists():
             _refuse_if_elsewhere(Home(name), options.name, "status")
         cluster_status = collect(name)
     except Exception as error:

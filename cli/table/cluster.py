@@ -91,10 +91,12 @@ machine's own address; needs --listen
         "local.lifecycle:down",
         "Stop a cluster, keeping its data unless --purge is set",
         description="Stop a cluster and undo its changes to this machine. Its data is kept. "
-        "A machine that joined also leaves the cluster, and its data is set aside.",
+        "A machine that joined stays in its cluster, and up resumes it.",
         flags=f"""{_NAME}
-        --purge=false: also delete its data, certificates and logs
-        --keep-data=false: only stop, also on a joined machine: up resumes it
+        --purge=false: also delete its data, certificates and logs; any cluster but default needs --name. \
+A joined machine first leaves its cluster
+        --leave=false: take a joined machine out of its cluster: evict all its pods, and set its data aside
+        --keep-data=false: only stop, which is the default
         --keep-boot=false: keep the boot unit that up --boot installed
         --grace-period=None <DURATION>: the most time that pods get to stop; 0 kills them at once \
 (default: 30s, with --purge 0)
@@ -191,7 +193,7 @@ machine's own address; needs --listen
         "snapshot save",
         "local.snapshot:save",
         "Save all API objects to a named snapshot",
-        description="Save all API objects of a running cluster to a snapshot.",
+        description="Save all API objects of a running cluster to a snapshot. It never replaces one.",
         argument=_SNAPSHOT,
         flags=_NAME,
     ),
@@ -305,7 +307,7 @@ machine's own address; needs --listen
         "Given a node of a lost machine, remove that machine, with its store members and its other nodes.",
         argument="node='' <NODE>:",
         flags=f"""{_NAME}{_LIST_PHASES}
-        --force=false: remove it even if it holds volumes, whose data is lost
+        --force=false: remove it even if that deletes volumes, emptyDirs or pods without a controller
         --timeout='2m' <DURATION>: how long to wait for the drain (default: 2m)
         """,
     ),

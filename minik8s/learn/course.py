@@ -28,7 +28,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
-from minik8s.cluster.state.home import Home, flock
+from minik8s.cluster.state.home import Home, clusters, flock
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import installation, statefile, system, trees
 from minik8s.componentbase.linux.privileges import has_root
@@ -302,8 +302,7 @@ class Course:
 
     def stop_other_clusters(self) -> list[Home]:
         """Stop the clusters that the user has made in the course's terminal, and return them. Their data stay."""
-        homes = [Home.at(file.parent) for file in sorted(self._state.glob("[!.]*/cluster.json"))]
-        others = [home for home in homes if home.name != self.home.name]
+        others = [home for home in clusters(self._state) if home.name != self.home.name]
         for home in others:
             with failure.exclusively(home, self.progress.note):
                 take_down(home, Progress(quiet=True), purge=False)

@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from minik8s.cli.local.joined_node import has_joined
 from tests.chaos import faults, guarantees, load
 from tests.chaos.machines import ChaosHost, join, three
 from tests.cluster.machines.lan import Lan
@@ -65,7 +66,8 @@ def settled(judge: Callable[[], list[str]]) -> list[str]:
 
 
 def down(machine: ChaosHost) -> Iterator[str]:
-    said = machine.mk8s("down", "--name", machine.name, check=False)
+    flags = ["--leave"] if has_joined(machine.home) else []
+    said = machine.mk8s("down", "--name", machine.name, *flags, check=False)
     if said.returncode or said.stderr:
         yield f"A whole machine leaves without trouble, but {machine.name} said {said.stderr.strip()!r}."
 

@@ -17,7 +17,7 @@ def local(request, tmp_path):
         tmp_path / "home", "faults", request.getfixturevalue("prefix") if request.param == "rootless" else ()
     )
     yield made
-    made.mk8s("down", "--purge", check=False)
+    made.mk8s("down", "--name", made.name, "--purge", check=False)
 
 
 def health(status):

@@ -90,7 +90,11 @@ def test_joined_hosts_pods_reach_all_others_and_the_host_can_leave(lan: Lan, fir
 
     assert_settings_reach_the_worker_unseen(first, second)
 
-    assert "leaves" not in second.down().stderr
+    assert "its data are kept" in second.down().stdout
+    assert not first.get("node", pods["there"]["spec"]["nodeName"])["spec"].get("unschedulable"), "down only stops"
+    assert "cannot leave" in first.mk8s("down", "--leave", "--name", first.name, check=False).stderr
+    second.up()
+    assert "leaves" not in second.down("--leave").stderr
     eventually(
         lambda: [n["metadata"]["name"] for n in first.get("nodes")["items"]] == ["node-1"], "the Node is gone", 10
     )
@@ -119,7 +123,7 @@ def test_a_machine_behind_a_router_is_reached_in_a_tunnel(lan: Lan, first: OnLan
         address = next(p["status"]["podIP"] for p in first.get("pods")["items"] if p["spec"]["nodeName"] == "far")
         assert first.reaches(address, 8080)
     finally:
-        far.down()
+        far.down("--leave")
     assert far.traces() == before
     first.kubectl("delete", "deployment/here", "deployment/there", "service/here", "service/there")
 

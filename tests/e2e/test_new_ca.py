@@ -56,7 +56,7 @@ def reaches_host(machine):
 def assert_last_control_plane_is_restored_apart(machine, tmp_path):
     backup = str(tmp_path / "backup.tgz")
     old_kubeconfig = shutil.copy(machine.home.kubeconfig, tmp_path / "old-kubeconfig")
-    machine.down()
+    machine.down("--leave")
     assert machine.home.exists(), "the last control plane has nothing to leave, so it only stops"
     mk8s(machine, "backup", "save", backup)
     change_address(machine, "198.18.7.12")
@@ -160,7 +160,7 @@ def assert_damaged_members_are_replaced(first, second, third):
 
 
 def assert_leavers_take_their_members_and_hand_the_gateway_on(first, second, third):
-    assert third.down().stderr == ""
+    assert third.down("--leave").stderr == ""
     first.apply(pod_on("second", "web"))
     first.kubectl("rollout", "status", "deployment/web", "--timeout=5m", timeout=330)
     assert first.kubectl("exec", "deployment/web", "--", "echo", "hello").strip() == "hello"
@@ -180,7 +180,7 @@ def test_control_planes_outlast_a_new_ca_a_reset_and_the_loss_of_all_but_one(tmp
     with Lan("first", "second", "third") as lan, contextlib.ExitStack() as stack:
         first, second, third = (OnLan(lan, name, tmp_path / name) for name in ("first", "second", "third"))
         for machine in (first, second, third):
-            stack.callback(machine.down, "--keep-data")
+            stack.callback(machine.down)
         first.up("--listen", first.address)
         build(first, "early:1", tmp_path)
         join = join_command(first, "--control-plane")

@@ -181,7 +181,7 @@ class Machine:
 
     def down(self, model: Model) -> None:
         if model.is_running or self.random.random() < 0.3:
-            model.cluster.down("--keep-data")
+            model.cluster.down()
         model.is_running = False
 
     def copy(self, model: Model) -> None:
@@ -254,8 +254,8 @@ class JoinedMachine(Machine):
         return self.first
 
     def leave(self, model: Model) -> Path:
-        """Run a plain ``down``, check the data where it says that they are, and return that place."""
-        output = model.cluster.down().stdout
+        """Run ``down --leave``, check the data where it says that they are, and return that place."""
+        output = model.cluster.down("--leave").stdout
         home = model.cluster.home.path
         [aside] = home.parent.glob(f".replaced/*/{self.node}")
         assert f"its data is kept in {aside}\n" in output

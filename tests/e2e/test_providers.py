@@ -124,7 +124,7 @@ def folder(request, tmp_path_factory):
         shell(folder, f"./mk8s up {request.param} -f keeper.yaml")
         yield folder
     finally:
-        shell(folder, "./mk8s down --purge")
+        shell(folder, "./mk8s down --name default --purge; ./mk8s down --name other --purge")
 
 
 class TestCommands:

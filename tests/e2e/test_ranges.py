@@ -40,5 +40,5 @@ def test_chosen_range_is_served_and_kept_and_a_changed_proxy_is_applied_as_advis
     mine.down()
     for file in mine.home.path.glob("cluster.json*"):
         file.unlink()
-    mine.up()
+    mine.up("--nodes", "1")
     assert mine.spec.service_cidr == "172.20.8.0/22", "a lost spec gets the range of the data"

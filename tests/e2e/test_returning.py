@@ -33,7 +33,7 @@ def machine(lan: Lan, tmp_path: Path) -> Iterator[Callable[[str], OnLan]]:
 
         def make(name: str) -> OnLan:
             made = OnLan(lan, name, tmp_path / name)
-            stack.callback(made.down, "--keep-data", "--grace-period=0")
+            stack.callback(made.down, "--grace-period=0")
             return made
 
         yield make
@@ -89,12 +89,12 @@ def test_a_worker_gets_images_and_keeps_its_volume_through_a_new_address_an_expi
     [listed] = first.get("configmap", sharedimages.NAME, "--namespace=kube-system")["data"].values()
     assert "app:1" in listed
 
-    worker.down("--keep-data")
+    worker.down()
     change_address(worker, "198.18.7.12")
     worker.up()
     await_runs(2)
 
-    worker.down("--keep-data")
+    worker.down()
     expire(pki / "kubelet-worker.crt", first.home.pki / "ca.key")
     assert "certificate expired" in refusal(worker, "up")
     assert "node worker is Ready" in mk8s(worker, *join)

@@ -91,7 +91,7 @@ def test_pod_traffic_between_all_hosts_works_and_is_encrypted(
     assert "No route to host" in others[0].run("ip", "route", "get", first.spec.host_address).stderr, "nor in the open"
 
     with ThreadPoolExecutor() as pool:
-        assert not any(done.stderr for done in pool.map(OnLan.down, others))
+        assert not any(done.stderr for done in pool.map(lambda machine: machine.down("--leave"), others))
     assert [machine.traces() for machine in others] == before
     eventually(
         lambda: not first.run("wg", "show", wireguard.device(first.spec), "peers").stdout, "nobody is let in", 10

@@ -188,7 +188,7 @@ def _inject(site: Site, machine: Machine, fault: str) -> None:
             machine.run("kill", "-KILL", pid)
             eventually(lambda pid=pid: application.instances(machine) - {pid}, "a restart", 330, interval=0.5)
     if fault == REBOOT and machine not in site.stores:
-        machine.mk8s("down", "--keep-data")
+        machine.mk8s("down")
     machine.power_off()
 
 

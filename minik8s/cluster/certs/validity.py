@@ -59,7 +59,7 @@ def of_worker(pki: Path, name: str) -> str:
     """Like :func:`of_cluster`, on a worker. It has no CA key, and needs a valid certificate to ask for the next."""
     if not (cause := _first_invalid({str(file): file.read_bytes() for file in sorted(pki.glob("*.crt"))})):
         return ""
-    leave = f"mk8s down --name {name}, which deletes this node's volumes"
+    leave = f"mk8s down --name {name} --leave, which sets this node's volumes aside"
     return f"{cause}; if the clock is wrong, set it; otherwise join the cluster anew, after {leave}"
 
 

@@ -125,7 +125,8 @@ def repair_credentials(spec: Spec, home: Home) -> None:
     elif not _is_readable(home.own_kubeconfig):
         raise ClusterError(
             f"{home.own_kubeconfig} and {home.pki / unusable[0]}.crt or its key are damaged, so this node cannot "
-            f"authenticate. Save what you need from its volumes, run 'mk8s down --name {home.name}', and join again"
+            f"authenticate. Save what you need from its volumes, run 'mk8s down --name {home.name} --leave', "
+            "and join again"
         )
 
 

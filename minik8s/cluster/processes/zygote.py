@@ -232,7 +232,8 @@ def _without_insecure_port(process: Process) -> Process:
 
 def _bypass_http_proxy(directory: Path) -> None:
     """Keep a Go program from sending its requests to nodes, pods and Services through the user's HTTP proxy."""
-    spec = Spec.load(Home.at(directory)) if (directory / "cluster.json").exists() else Spec("")
+    home = Home.at(directory)
+    spec = Spec.load(home) if home.exists() else Spec("")
     chosen = [spec.config.pod_subnet, spec.config.subnet]
     exempt = os.environ.get("NO_PROXY") or os.environ.get("no_proxy")
     ranges = [*chosen, "10.64.0.0/11", spec.service_cidrs, "fd00:10::/32"]

@@ -1,6 +1,6 @@
 """A cluster's state directory, ``$MK8S_HOME/NAME/``, and the locks that guard it.
 
-cluster.json     the cluster's spec (cluster.spec)
+cluster.json     the cluster's spec (cluster.spec); cluster.json.spare stands in for it
 location         the path at which it last ran (cluster.origin)
 kubeconfig       the administrator's kubeconfig, which the user may change
 kubeconfigs/     one for each component, and one for mk8s itself
@@ -36,7 +36,7 @@ _MAX_FILE_BYTES = 1 << 16
 OWN_KUBECONFIG = "mk8s"
 INVENTORY = ".inventory.json"
 #: A directory without an inventory is a cluster's if it has at least half of these.
-MARKS = ("cluster.json", "cluster.json.spare", "location", "kubeconfigs", "pki", "run")
+MARKS = (*roots.SPEC_FILES, "location", "kubeconfigs", "pki", "run")
 #: A volume of Compose's service ``admin``, which outlives a container of ``docker compose run --rm``.
 _SHARED_IN_ADMIN = Path("/pods")
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,18}[a-z0-9])?")
@@ -133,12 +133,14 @@ class Home:
         return self.logs / f"{process}.log"
 
     def exists(self) -> bool:
-        return self.spec_file.exists()
+        """Return whether the cluster has its spec, if only the spare copy."""
+        return roots.has_spec(self.path)
 
     def is_marked(self) -> bool:
         """Return whether a cluster has lived in the directory, even if its ``cluster.json`` is lost."""
         marks = sum(os.path.exists(self.path / name) for name in MARKS)
-        return os.path.exists(self.path / INVENTORY) or 2 * marks >= len(MARKS)
+        is_certain = any(map(os.path.exists, (self.path / INVENTORY, statefile.backup_path(self.spec_file))))
+        return is_certain or 2 * marks >= len(MARKS)
 
     @property
     def clone(self) -> str:
@@ -219,13 +221,10 @@ def _unusable(error: OSError) -> Exception:
     return ClusterError(f"cannot make {error.filename}: {error.strerror} (set MK8S_HOME to a folder of yours)")
 
 
-def clusters() -> list[Home]:
-    """List all clusters in ``$MK8S_HOME``, running or not."""
-    folder = root()
-    if not folder.is_dir():
-        return []
-    names = [file.parent.name for file in sorted(folder.glob("*/cluster.json"))]
-    return [Home(name, folder) for name in names if _NAME.fullmatch(name)]
+def clusters(folder: Path | None = None) -> list[Home]:
+    """List all clusters in ``folder``, by default ``$MK8S_HOME``, running or not."""
+    folder = folder or root()
+    return [Home(name, folder) for name in roots.names(str(folder)) if _NAME.fullmatch(name)]
 
 
 def _network_namespace() -> int:

@@ -269,5 +269,11 @@ def relocated_from(home: Home) -> str:
     return os.fsdecode(home.relocating.read_bytes()) if home.relocating.exists() else ""
 
 
+def has_data(home: Home) -> bool:
+    """Return whether a cluster has left a store or a volume in its directory, or a Compose project that has them."""
+    has_store = any(map(has_store_data, home.path.glob("etcd/*")))
+    return has_store or any(home.path.glob("nodes/*/local-volumes/*")) or (home.path / "compose").is_dir()
+
+
 def has_store_data(directory: Path) -> bool:
     return (directory / "member" / "snap" / "db").exists() or any(directory.glob("member/wal/*.wal"))

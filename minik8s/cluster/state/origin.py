@@ -10,6 +10,8 @@ Every command imports this module, so it imports little.
 
 import os
 
+from minik8s.componentbase.host import roots
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
@@ -91,7 +93,7 @@ def _with_same_identity(directory: "str | os.PathLike[str]") -> str:
     identity = _identity(directory)
     if identity is None:
         return ""
-    spec = _read_json(os.path.join(directory, "cluster.json"))
+    spec = _read_spec(directory)
     candidates = supervised_directories()
     reservation = f"{SUBNET_RESERVATIONS}/{spec.get('slot')}"
     if os.path.exists(reservation):
@@ -105,8 +107,12 @@ def _with_same_identity(directory: "str | os.PathLike[str]") -> str:
 def _identity(directory: "str | os.PathLike[str]") -> "tuple[bytes, int | None] | None":
     """Return a cluster's CA certificate and API port, which decide where its kubeconfig leads; None without them."""
     authority = read_or_empty(os.path.join(directory, "pki", "ca.crt"))
-    ports = _read_json(os.path.join(directory, "cluster.json")).get("ports") if authority else None
+    ports = _read_spec(directory).get("ports") if authority else None
     return (authority, ports.get("apiserver-0")) if isinstance(ports, dict) else None
+
+
+def _read_spec(directory: "str | os.PathLike[str]") -> "dict[str, Any]":
+    return next(filter(None, (_read_json(os.path.join(directory, name)) for name in roots.SPEC_FILES)), {})
 
 
 def supervised_directories() -> list[str]:

@@ -24,11 +24,9 @@ class AmbiguousCluster(ClusterError):
     """There are several local clusters, and the command names none."""
 
 
-def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = False) -> str:
+def cluster(named: str | None, flag: str = "--name") -> str:
     """Return the name of the cluster to act on; ``default`` if none exists. Raises ClusterError, listing the choices,
     if it is ambiguous.
-
-    With ``also_stopped``, running clusters get no precedence; commands that delete data use that.
     """
     if named is not None:
         return named
@@ -36,11 +34,11 @@ def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = Fal
         return COURSE
     folder = roots.current()
     existing = roots.names(folder)
-    excludes_the_clone = also_stopped or COMPOSE in existing or roots.is_temporary(folder)
+    excludes_the_clone = COMPOSE in existing or roots.is_temporary(folder)
     may_be_the_clone = not excludes_the_clone and clone_kubeconfig()
     if may_be_the_clone and not any(_is_running(f"{folder}/{name}") for name in existing):
         return COMPOSE
-    if len(existing) > 1 and not also_stopped:
+    if len(existing) > 1:
         existing = [name for name in existing if _is_running(f"{folder}/{name}")] or existing
     if DEFAULT in existing or not existing:
         return DEFAULT
@@ -50,11 +48,37 @@ def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = Fal
     raise AmbiguousCluster(f"there are several clusters; say which one you mean:{choices}")
 
 
+def for_purge(named: str | None) -> str:
+    """Return the cluster that ``down --purge`` deletes. Without a name, that is the one that ``up`` would make.
+
+    Raises ClusterError if other commands would select another, by :func:`cluster` or through ``$KUBECONFIG``.
+    """
+    if named is not None or _is_in_course():
+        return cluster(named)
+    folder = roots.current()
+    existing = roots.names(folder)
+    try:
+        selected = [cluster(None)]
+    except AmbiguousCluster:
+        selected = existing
+    listed = {os.path.realpath(path) for path in os.environ.get("KUBECONFIG", "").split(os.pathsep) if path}
+    selected += [name for name in existing if os.path.realpath(f"{folder}/{name}/kubeconfig") in listed]
+    others = sorted(set(selected) - {DEFAULT})
+    if not others:
+        return DEFAULT
+    choices = [*others, DEFAULT] if DEFAULT in existing else others
+    commands = "".join(f"\n  mk8s down --name {name} --purge" for name in choices)
+    raise ClusterError(
+        f"without --name, --purge deletes only the cluster {DEFAULT}, and other commands here select another. "
+        f"Nothing was deleted; say which one you mean:{commands}"
+    )
+
+
 def for_up() -> str:
     """Return the cluster that ``up`` starts if it names none. In the course's terminal it may only resume that one."""
     if not _is_in_course():
         return DEFAULT
-    if not os.path.exists(f"{os.environ['MK8S_HOME']}/{COURSE}/cluster.json"):
+    if not roots.has_spec(f"{os.environ['MK8S_HOME']}/{COURSE}"):
         raise ClusterError(
             "this terminal points at the course, which has no cluster now: run mk8s learn start, "
             "or open another terminal for a cluster of your own"

@@ -130,7 +130,15 @@ class Spec(Configured):
 
     @classmethod
     def load(cls, home: Home) -> "Spec":
-        spec = statefile.load(home.spec_file, lambda data: cls.from_dict(orjson.loads(data)))
+        def decode(data: bytes) -> "Spec":
+            try:
+                return cls.from_dict(orjson.loads(data))
+            except (ValueError, TypeError, KeyError, AttributeError):
+                if home.is_marked():
+                    raise
+                raise ClusterError(f"{home.spec_file} is not a cluster's: move it, or choose another --name") from None
+
+        spec = statefile.load(home.spec_file, decode)
         if spec is None:
             raise ClusterError(
                 f"{home.spec_file} is damaged, and has no usable backup. Restore the cluster from one, or run "

@@ -80,7 +80,7 @@ def _local(name: str) -> Target | None:
     home = os.path.join(roots.current(), name)
     kubeconfig = os.path.join(home, "kubeconfig")
     # A purge leaves the kubeconfig behind if the user has added credentials to it.
-    exists = os.path.exists(kubeconfig) and os.path.exists(os.path.join(home, "cluster.json"))
+    exists = os.path.exists(kubeconfig) and roots.has_spec(home)
     if name == selection.COMPOSE and not exists and (of_clone := selection.clone_kubeconfig()):
         roots.record(roots.current())  # `docker compose down` removes every other sign of it
         return Target(home, of_clone)

@@ -11,6 +11,8 @@ import os
 TEMPORARY = ".temporary"
 #: The directory in ``$MK8S_HOME`` with the clusters that were set aside, each under the time of that.
 SET_ASIDE = ".replaced"
+#: A cluster's spec, and the copy that :func:`statefile.save` keeps of it.
+SPEC_FILES = ("cluster.json", "cluster.json.spare")
 _DEFAULT = "~/.mk8s"
 _RECORD = ".homes"
 
@@ -25,10 +27,15 @@ def is_temporary(folder: str) -> bool:
     return os.path.basename(os.path.dirname(folder)) == TEMPORARY
 
 
+def has_spec(directory: "str | os.PathLike[str]") -> bool:
+    """Return whether a directory has a cluster's spec, or the spare copy of one."""
+    return any(os.path.exists(os.path.join(directory, name)) for name in SPEC_FILES)
+
+
 def names(folder: str) -> list[str]:
     """List the clusters in an ``MK8S_HOME``, running or not."""
     try:
-        return sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
+        return sorted(name for name in os.listdir(folder) if has_spec(f"{folder}/{name}"))
     except OSError:
         return []
 

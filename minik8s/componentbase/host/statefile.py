@@ -155,10 +155,11 @@ def save(path: Path, data: bytes, *, durable: bool = True) -> None:
 def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
     """Decode a file, falling back to its backup if it is missing or corrupt. Return None if neither is usable.
 
-    A ValueError, TypeError, KeyError or AttributeError from ``decode`` marks the file as corrupt. The file is restored
-    only while ``NAME.damaged`` exists, so that a later call finishes an interrupted restore. Otherwise a missing file
-    stays missing, because someone may be deleting its directory.
+    A ValueError, TypeError, KeyError or AttributeError from ``decode`` marks the file as corrupt. Only the call that
+    finds it so restores it. A missing file stays missing until the next :func:`save`, because someone may be deleting
+    its directory.
     """
+    is_corrupt = False
     for file in (path, backup_path(path)):
         try:
             data = file.read_bytes()
@@ -169,10 +170,11 @@ def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
             aside = _damaged(file)
             log.error("%s is damaged (%s: %s): renamed to %s", file, type(error).__name__, error, aside.name)
             os.replace(file, aside)
+            is_corrupt = True
             continue
         if file != path:
             log.warning("%s: using its backup", path)
-            if _damaged(path).exists():
+            if is_corrupt:
                 _restore(path, data)
         return value
     return None

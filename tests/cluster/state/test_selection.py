@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import pidfile, selection
-from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.home import Home, clusters
 
 
 @pytest.fixture(autouse=True)
@@ -30,11 +30,60 @@ def test_sole_cluster_is_selected_whatever_its_name() -> None:
     assert selection.cluster("other") == "other"
 
 
-def test_running_cluster_is_preferred_except_when_deleting_data() -> None:
+def test_running_cluster_is_preferred() -> None:
     make("default", running=False)
     make("cl", running=True)
     assert selection.cluster(None) == "cl"
-    assert selection.cluster(None, also_stopped=True) == "default"
+
+
+@pytest.mark.parametrize(
+    ("running", "stopped", "offered"),
+    [
+        ([], [], []),
+        ([], ["default", "try"], []),
+        (["default", "try"], [], []),
+        (["try"], ["default"], ["try", "default"]),
+        (["try"], [], ["try"]),
+        ([], ["try"], ["try"]),
+        (["a", "b"], ["default"], ["a", "b", "default"]),
+    ],
+)
+def test_a_purge_without_a_name_is_of_default_or_refused(running, stopped, offered):
+    for name in running + stopped:
+        make(name, running=name in running)
+    assert selection.for_purge("try") == "try"
+    if not offered:
+        assert selection.for_purge(None) == "default"
+        return
+    with pytest.raises(ClusterError) as refusal:
+        selection.for_purge(None)
+    assert str(refusal.value).splitlines()[1:] == [f"  mk8s down --name {name} --purge" for name in offered]
+
+
+def test_a_purge_without_a_name_is_refused_while_kubeconfig_leads_to_another_local_cluster(monkeypatch):
+    for name in ("default", "try"):
+        make(name, running=True)
+    monkeypatch.setenv("KUBECONFIG", str(Home("default").kubeconfig))
+    assert selection.for_purge(None) == "default"
+    monkeypatch.setenv("KUBECONFIG", str(Home("try").kubeconfig))
+    with pytest.raises(ClusterError, match="--name try --purge"):
+        selection.for_purge(None)
+
+
+def test_a_purge_in_the_courses_terminal_is_of_the_course(tmp_path, monkeypatch):
+    monkeypatch.setenv("MK8S_COURSE", str(tmp_path))
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / ".course"))
+    assert selection.for_purge(None) == "course"
+
+
+def test_a_directory_with_only_the_spare_spec_is_a_cluster():
+    home = Home("try")
+    home.path.mkdir()
+    (home.path / "cluster.json.spare").write_text("{}")
+    assert selection.cluster(None) == "try"
+    assert home.exists()
+    assert home.has_cluster()
+    assert [each.name for each in clusters()] == ["try"]
 
 
 def test_default_wins_among_several_clusters_else_the_error_lists_them() -> None:
@@ -56,7 +105,8 @@ def test_a_clones_cluster_is_selected_through_kubeconfig_but_never_for_deletion(
 
     monkeypatch.setenv("KUBECONFIG", "kubeconfig")
     assert selection.cluster(None) == "compose"
-    assert selection.cluster(None, also_stopped=True) == "default"
+    with pytest.raises(ClusterError, match="--name compose --purge"):
+        selection.for_purge(None)
 
     (tmp_path / "kubeconfig").unlink()
     assert selection.cluster(None) == "default"

@@ -60,13 +60,14 @@ def test_load_does_not_bring_back_a_deleted_file(tmp_path):
     assert os.listdir(tmp_path) == ["state.spare"]
 
 
-def test_load_finishes_an_interrupted_restore(tmp_path):
+def test_earlier_damage_does_not_bring_back_a_deleted_file(tmp_path):
     path = tmp_path / "state"
     statefile.save(path, b"[1]")
     path.write_bytes(b"{")
-    path.rename(tmp_path / "state.damaged")
+    statefile.load(path, json.loads)
+    path.unlink()
     assert statefile.load(path, json.loads) == [1]
-    assert path.read_bytes() == b"[1]"
+    assert sorted(os.listdir(tmp_path)) == ["state.damaged", "state.spare"]
 
 
 def test_load_returns_none_if_both_copies_are_corrupt_or_removed(tmp_path: Path) -> None:

@@ -97,7 +97,7 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
         _wait(awaited, progress, timeout)
     except (ClusterError, KeyboardInterrupt):
         if control.supervisor_alive(home):
-            progress.note(f"this machine keeps trying; to stop it: mk8s down --keep-data --name {home.name}")
+            progress.note(f"this machine keeps trying; to stop it: mk8s down --name {home.name}")
         raise
 
 

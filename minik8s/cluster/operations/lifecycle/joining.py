@@ -1,5 +1,5 @@
-"""``mk8s join``: adds this host as a node to a cluster on another host; ``mk8s down`` leaves it. Upstream: ``kubeadm
-join``.
+"""``mk8s join``: adds this host as a node to a cluster on another host; ``mk8s down --leave`` undoes that. Upstream:
+``kubeadm join``.
 """
 
 import asyncio
@@ -150,7 +150,7 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     home = journal.home
     spec = Spec.load(home)
     has_one = f"this machine has a cluster {options.name} already"
-    refusal = f"{has_one}: choose another --name, or mk8s down --purge"
+    refusal = f"{has_one}: choose another --name, or mk8s down --name {home.name} --purge"
     trusted = keyfiles.read_certificate(home.pki / "ca.crt")
     if not isinstance(spec.role, Joined) or trusted is None:
         raise ClusterError(refusal)
@@ -163,7 +163,7 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     requested_role = JoinedControlPlane if options.certificate_key else Worker
     has_work = requested_role is Worker or has_new_ca or journal.facts.get("begun")
     if not isinstance(spec.role, requested_role) or not has_work:
-        raise ClusterError(f"{has_one}: mk8s up resumes it, and to change its role it must first leave with mk8s down")
+        raise ClusterError(f"{has_one}: mk8s up resumes it; to change its role, it must first leave: mk8s down --leave")
 
     @cache
     def authority() -> bytes:

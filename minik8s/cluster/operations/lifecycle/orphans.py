@@ -17,7 +17,7 @@ from minik8s.cluster.state import origin, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES, Spec
 from minik8s.cluster.state.variants import Bridged, HostBridge, SharedNetwork
-from minik8s.componentbase.host import system
+from minik8s.componentbase.host import roots, system
 from minik8s.componentbase.linux.privileges import has_root
 
 _DELETED_LOG = re.compile(r"(?P<directory>/.*)/logs/(?P<process>[^/]+)\.log \(deleted\)", re.DOTALL)
@@ -75,7 +75,7 @@ def find() -> dict[str, Orphan]:
     for directory, processes in _processes_by_directory().items():
         supervisors = (record.pid for name, record in processes if name == "supervisor")
         first = os.path.realpath(next(filter(None, map(origin.supervised_directory, supervisors)), directory))
-        if os.path.exists(f"{first}/cluster.json"):  # another cluster has taken that place, and what is named after it
+        if roots.has_spec(first):  # another cluster has taken that place, and what is named after it
             first = directory
         with contextlib.suppress(ClusterError):  # no cluster has such a name
             orphan = orphans.setdefault(first, Orphan(Home.at(first)))
@@ -84,7 +84,7 @@ def find() -> dict[str, Orphan]:
                 orphan.moved_to = directory
     for name, link in network.all_links().items() if has_root() else ():
         alias = link.get("ifalias", "")
-        if not re.fullmatch(r"mk8s\d+", name) or not alias.startswith("/") or Path(alias, "cluster.json").exists():
+        if not re.fullmatch(r"mk8s\d+", name) or not alias.startswith("/") or roots.has_spec(alias):
             continue
         directory = os.path.realpath(alias)
         if directory in orphans or alias not in origin.supervised_directories():  # else it was moved, and runs
@@ -115,7 +115,7 @@ def _processes_by_directory() -> dict[str, list[tuple[str, pidfile.Record]]]:
     for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
         with contextlib.suppress(OSError):  # it has exited, or is another user's
             log = _DELETED_LOG.fullmatch(os.readlink(f"/proc/{pid}/fd/2"))
-            if log and not Path(log["directory"], "cluster.json").exists() and _is_ours(pid):
+            if log and not roots.has_spec(log["directory"]) and _is_ours(pid):
                 for member in [pid, *system.children(pid)] if log["process"] == "supervisor" else [pid]:
                     if born := pidfile.start_time(member):
                         record = pidfile.Record(member, born)

@@ -6,6 +6,7 @@ clusters have. A ``Provider`` lists those of the launch, and runs the cluster's 
 
 from dataclasses import dataclass, replace
 
+from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._phases.start import Start
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import UP_PART, journal_of_up, journal_of_up_part, supersede
@@ -17,6 +18,7 @@ from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
 from minik8s.cluster.providers.interface import Startup
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -51,9 +53,27 @@ def resume(options: UpOptions, home: Home, progress: Progress) -> Result:
 
 
 def _converge(options: UpOptions, home: Home, stored: Spec | None, progress: Progress) -> Result:
+    if stored is None:
+        _refuse_defaults_over_data(options, home)
+    elif home.exists() and not home.spec_file.exists() and not options.dry_run:
+        stored.save(home)
+        progress.done(f"restored {home.spec_file} from its spare copy")
     result = _placement.place(options, home, stored, progress, _run)
     _site.run(_extras.after_restore(home, progress), home, progress, dry_run=options.dry_run)
     return result
+
+
+def _refuse_defaults_over_data(options: UpOptions, home: Home) -> None:
+    """Raise ClusterError if a cluster has lost its spec, and ``options`` do not say what it was."""
+    bare = UpOptions(home.name, timeout=options.timeout, parent=options.parent, dry_run=options.dry_run)
+    if options == bare and inventory.has_data(home):
+        raise ClusterError(
+            f"{home.path} has a cluster's data, but neither cluster.json nor its spare copy, and default settings "
+            "could drop its nodes, encryption or audit log. Nothing was changed.\n"
+            "To keep the data, repeat the flags or the --config that made the cluster; if it had none: "
+            f"mk8s up --name {home.name} --nodes 1\n"
+            f"To delete the data: mk8s down --name {home.name} --purge"
+        )
 
 
 def _run(startup: Startup) -> Result:
