@@ -78,7 +78,9 @@ def _remove(home: Home, options: NodeRemoveOptions) -> int:
     node = options.node.removeprefix("node/")
 
     def drain() -> None:
-        flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
+        flags = ["--ignore-daemonsets", f"--timeout={options.timeout}"]
+        if options.force:
+            flags += ["--delete-emptydir-data", "--force"]
         if run("drain", [node, *flags, f"--kubeconfig={provider_of(home).kubeconfig}"], uses_kuberc=False):
             raise ClusterError(f"{node} could not be drained, and was not removed")
 

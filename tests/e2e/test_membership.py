@@ -52,7 +52,7 @@ def assert_node_with_local_volume_data_is_removed_only_on_request(mine: Running)
     eventually(lambda: mine.get("pvc", "diary")["status"]["phase"] == "Bound", "the claim is bound")
     refused = mine.mk8s("node", "remove", "node-1", "--name", mine.name, check=False)
     assert refused.returncode == 1
-    assert refused.stderr.startswith("error: node-1 holds the data of default/diary")
+    assert refused.stderr.startswith("error: removing node-1 would delete:\n  the data of default/diary\n")
     assert not mine.get("node", "node-1")["spec"].get("unschedulable")
     assert "node/node-1 removed" in mine.mk8s("node", "remove", "node-1", "--force", "--name", mine.name).stdout
     assert mine.get("nodes")["items"] == []

@@ -54,6 +54,16 @@ def directory_of(home: Home, node: str) -> Path:
     return home.path / "nodefs" / node
 
 
+def own_path(home: Home, node: str, path: str) -> Path:
+    """Return where the machine keeps what was written to ``path`` among a node's own files."""
+    inside = Path(os.path.normpath(f"/{path}").lstrip("/"))
+    for name in reversed(_LAYERED):
+        upper = directory_of(home, node) / "layers" / name.replace("/", "-") / "upper"
+        if inside.is_relative_to(name) and upper.is_dir():
+            return upper / inside.relative_to(name)
+    return directory_of(home, node) / "root" / inside
+
+
 def enter(namespace: str) -> None:
     """Move this thread into the mount namespace of the node whose network namespace has this name."""
     with open(_PINS / namespace, "rb") as pin:

@@ -14,7 +14,7 @@ from minik8s.cluster.operations._workflow import baselines, runner
 from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import restarting, up
-from minik8s.cluster.operations.nodes import membership
+from minik8s.cluster.operations.nodes import membership, nodedata
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Components
 from minik8s.cluster.providers.registry import provider_of
@@ -45,8 +45,7 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
         def undo() -> None:
             for node in added():
                 pods = _evictable(_ask(membership.listed(home, "pods")), node)
-                claims = _ask(membership.volumes(home, node))
-                if pods or claims:
+                if pods or _losses(home, node, pods):
                     raise ClusterError(f"{node} has pods or volumes already, and is kept")
                 membership.remove(home, node)
                 _ask(membership.delete_node(home, node))
@@ -67,7 +66,7 @@ def remove(
         match provider.spec.role:
             case Worker():
                 raise ClusterError(
-                    "this machine is a worker: run this on a control plane, or mk8s down to leave the cluster"
+                    "this machine is a worker: run this on a control plane, or mk8s down --leave to leave the cluster"
                 )
             case JoinedControlPlane():
                 provider.require_running()
@@ -104,11 +103,14 @@ def _draining(
     )
 
     def check() -> None:
-        if not force and (claims := ", ".join(_ask(membership.volumes(home, node)))):
+        pods = _ask(membership.listed(home, "pods"))
+        if not force and (lost := _losses(home, node, pods)):
             raise ClusterError(
-                f"{node} holds the data of {claims}: delete these claims first, or lose the data with --force"
+                f"removing {node} would delete:\n"
+                + "".join(f"  {each}\n" for each in lost)
+                + f"Move or delete that first. To lose it: mk8s node remove {node} --force --name {home.name}"
             )
-        ready = list(filter(replicas.is_ready, _ask(membership.listed(home, "pods"))))
+        ready = list(filter(replicas.is_ready, pods))
         affected = set(map(replicas.workload, _evictable(ready, node)))
         moving = (pod for pod in ready if replicas.workload(pod) in affected)
         remaining = (obj for obj in nodes if meta.name(obj) != node and meta.name(obj) in cluster.spec.node_names)
@@ -151,6 +153,10 @@ def _evictable(pods: list[Object], node: str) -> list[Object]:
     """Return a node's pods, except those that every node has."""
     owned = ((pod, meta.controller_of(pod)) for pod in pods if pod["spec"].get("nodeName") == node)
     return [pod for pod, owner in owned if not owner or owner["kind"] not in ("DaemonSet", "Node")]
+
+
+def _losses(home: Home, node: str, pods: list[Object]) -> list[str]:
+    return nodedata.losses(home, node, _evictable(pods, node), _ask(membership.listed(home, "persistentvolumes")))
 
 
 def _ask(requests: Coroutine[Any, Any, _T]) -> _T:

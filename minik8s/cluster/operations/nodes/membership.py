@@ -71,7 +71,7 @@ async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = Fa
     nodes = {name: obj for name, obj in nodes.items() if hollow.LABEL not in meta.labels(obj)}
     provider = provider_of(home)
     if node in provider.spec.node_names and isinstance(provider.spec.role, Joined):
-        raise ClusterError(f"{node} is this machine: mk8s down --name {home.name} takes it out of the cluster")
+        raise ClusterError(f"{node} is this machine: mk8s down --name {home.name} --leave takes it out of the cluster")
     if node in provider.spec.node_names:
         provider.require_removable(node)
         return False
@@ -83,7 +83,7 @@ async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = Fa
         its_nodes = [nodes[name] for name in (plane.nodes if plane else [node]) if name in nodes]
         is_ready = any(meta.condition_is_true(obj, "Ready") for obj in its_nodes)
         if is_ready or (plane and await is_serving(client, plane)):
-            command = "mk8s down --purge" if plane and plane.bridged else "mk8s down"
+            command = f"mk8s down --name {home.name} --purge" if plane and plane.bridged else "mk8s down --leave"
             raise ClusterError(
                 f"{node} is on another machine and still running: run {command} there to remove that machine. "
                 "If it is off, wait until its nodes are NotReady"
@@ -101,28 +101,9 @@ def _admin(home: Home) -> Client:
     return Client(Config.load(str(provider_of(home).kubeconfig)), user_agent="mk8s-node")
 
 
-async def volumes(home: Home, node: str) -> list[str]:
-    """List the claims whose PersistentVolumes are stored only on this node."""
-    return sorted(_claim(volume) for volume in await listed(home, "persistentvolumes") if _is_pinned_to(volume, node))
-
-
 async def listed(home: Home, resource: str) -> list[dict[str, Any]]:
     async with _admin(home) as client:
         return list((await client.resource("v1", resource).list())["items"])
-
-
-def _is_pinned_to(volume: dict[str, Any], node: str) -> bool:
-    required = (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
-    for term in required.get("nodeSelectorTerms") or ():
-        for expression in term.get("matchExpressions") or ():
-            if expression["key"] == "kubernetes.io/hostname" and expression.get("values") == [node]:
-                return True
-    return False
-
-
-def _claim(volume: dict[str, Any]) -> str:
-    claim = volume["spec"].get("claimRef") or {}
-    return f"{claim['namespace']}/{claim['name']}" if claim else str(volume["metadata"]["name"])
 
 
 def remove(home: Home, node: str) -> None:
