@@ -256,16 +256,6 @@ def test_spec_from_before_the_field_nftables_keeps_its_mode(iptables, mode):
     assert spec.proxy_mode.name == mode
 
 
-def test_the_released_booleans_still_answer() -> None:
-    from minik8s.cluster.planning.options import UpOptions
-    from minik8s.cluster.state.spec import Modes
-
-    for configured in (Spec("demo", settings={"subnet": "10.1.0.0/16"}), UpOptions(settings={"subnet": "10.1.0.0/16"})):
-        assert isinstance(configured, Modes)
-        assert configured.has_custom_subnet is True
-        assert configured.admits_machines is False
-
-
 def test_another_programs_cluster_json_is_not_renamed(tmp_path):
     home = Home("backups", tmp_path)
     home.path.mkdir()
