@@ -167,8 +167,14 @@ class PodWorker:
 
     @property
     def holds_resources(self) -> bool:
-        """Whether the pod's requests count against the node's allocatable resources."""
-        return self.stage in (Stage.SYNCING, Stage.TERMINATING) and self._rejection is None
+        """Whether the pod's requests count against the node's allocatable resources. Upstream: ``isPodInactive``.
+
+        A finished pod's count only while a container still runs. Its stage does not tell, since a restarted kubelet
+        terminates each finished pod once more.
+        """
+        if self.stage not in (Stage.SYNCING, Stage.TERMINATING) or self._rejection is not None:
+            return False
+        return not spec.is_terminal(self.pod) or bool(self._cache.pod(self.uid).running)
 
     @property
     def has_sandbox(self) -> bool:

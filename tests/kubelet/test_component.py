@@ -414,6 +414,25 @@ async def test_oversized_pod_is_rejected_before_the_node_informer_has_the_node(
     assert pod["status"].get("reason") == "OutOfcpu"
 
 
+async def test_a_finished_pod_takes_no_room_after_the_cluster_has_resumed(node: Node) -> None:
+    await node.start("--max-pods=1")
+    await node.create("a-job", restartPolicy="Never")
+    await node.running("a-job")
+    node.runtime.exit(node.runtime.find("c").id)
+    await node.pod("a-job", "Succeeded", lambda p: p["status"]["phase"] == "Succeeded")
+    await node.create("web")
+    await node.running("web")
+    await node.kill()
+    node.runtime.sandboxes.clear()
+    node.runtime.containers.clear()
+    await node.start("--max-pods=1")
+
+    def is_judged(pod: Object) -> bool:
+        return pod["status"]["phase"] == "Failed" or pod["status"]["containerStatuses"][0]["restartCount"] == 1
+
+    assert (await node.pod("web", "restarted", is_judged))["status"]["phase"] == "Running"
+
+
 async def test_pod_that_does_not_fit_is_rejected_permanently(node: Node) -> None:
     await node.start()
     await node.create("big", {"resources": {"requests": {"cpu": "1000"}}})
