@@ -205,8 +205,6 @@ class _JsonDuplex:
         self._exchange = exchange
         self._request = GetMessageClass(method.input_type)
         self._response = GetMessageClass(method.output_type)
-        # A watch continues after the request body ends; a keep-alive stream ends with it.
-        self._outlives_input = method.name == "Watch"
         self._parts = exchange.parts()
         self._text = ""
         self._input_ended = asyncio.Event()
@@ -233,8 +231,6 @@ class _JsonDuplex:
                 self._input_ended.set()
                 if self._text:
                     raise JsonError("unexpected EOF") from None
-                if self._outlives_input:
-                    await asyncio.Event().wait()
                 return None
 
     async def send(self, *messages: bytes) -> None:

@@ -13,6 +13,8 @@ from minik8s.etcd_raft.tlsinfo import TLS
 #: only from 3.5.13 on, and without that its 1.34 fails every watch that names no resourceVersion.
 VERSION = "3.5.13"
 API_VERSION = "3.5"
+#: What a gRPC message may have on top of the request size limit, as in etcd.
+GRPC_OVERHEAD_BYTES = 512 * 1024
 _DEFAULT_QUOTA = 2 << 30
 
 

@@ -20,15 +20,13 @@ from minik8s.etcd_raft.parity.concurrency import Election, Lock
 from minik8s.etcd_raft.proto import election_pb2, lock_pb2
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server import services
-from minik8s.etcd_raft.server.config import ServerConfig, address
+from minik8s.etcd_raft.server.config import GRPC_OVERHEAD_BYTES, ServerConfig, address
 from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.watch import Duplex, WatchService
 from minik8s.etcd_raft.tlsinfo import server_context
 
 log = logging.getLogger(__name__)
 
-# The gRPC message overhead allowed on top of the request size limit, as in etcd.
-_OVERHEAD = 512 * 1024
 # Encoded grpc.health.v1 messages: requests without a service name, and the two responses.
 _CHECK_WHOLE_SERVER = (b"", b"\x0a\x00")
 _SERVING = b"\x08\x01"
@@ -184,7 +182,10 @@ class Api:
 
     async def start(self, config: ServerConfig) -> None:
         server = Server(
-            self._methods(), max_message=config.max_request_bytes + _OVERHEAD, refusal=StoreError, http1=self.http1
+            self._methods(),
+            max_message=config.max_request_bytes + GRPC_OVERHEAD_BYTES,
+            refusal=StoreError,
+            http1=self.http1,
         )
         self._server = server
         for url in config.listen_client_urls:

@@ -14,10 +14,10 @@ from minik8s.etcd_raft.mvcc import errors, wire
 from minik8s.etcd_raft.mvcc.watch import Watcher
 from minik8s.etcd_raft.parity.auth import READ
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
+from minik8s.etcd_raft.server.config import GRPC_OVERHEAD_BYTES
 from minik8s.etcd_raft.server.services import Services, current_user
 
 _FULL_BYTES = 4 << 20
-_FRAGMENT_BYTES = 1 << 20
 _SEND_BYTES = 64 * 1024
 _BROADCAST_ID = -1
 
@@ -36,7 +36,7 @@ class WatchService(Services):
         self.streams: set[WatchStream] = set()
 
     async def serve(self, duplex: Duplex, require_leader: bool = False) -> None:
-        """Serve one watch stream until the client closes it."""
+        """Serve one watch stream until the client cancels it. Its watches outlast the client's half-close."""
         stream = WatchStream(self, require_leader)
         self.streams.add(stream)
         sender = asyncio.create_task(stream.drain(duplex))
@@ -44,7 +44,7 @@ class WatchService(Services):
         guard = asyncio.create_task(self._require_leader()) if require_leader else None
         tasks = [task for task in (sender, receiver, guard) if task is not None]
         try:
-            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
             for task in done:
                 task.result()
         finally:
@@ -98,8 +98,9 @@ class WatchStream:
         if not watcher.fragment:
             self._put(header + wire.watch_body(watcher.id, events))
             return
-        for part, is_last in _fragments(events):
-            self._put(header + wire.watch_body(watcher.id, part, fragment=not is_last))
+        limit = self._service.node.max_request_bytes + GRPC_OVERHEAD_BYTES
+        for fragment in _fragments(header, watcher.id, events, limit):
+            self._put(fragment)
 
     def compacted(self, watcher: Watcher, revision: int) -> None:
         self._watchers.pop(watcher.id, None)
@@ -111,7 +112,7 @@ class WatchStream:
     # ---- the client's side
 
     async def listen(self, duplex: Duplex) -> None:
-        """Handle the client's requests until it closes the stream."""
+        """Handle the client's requests until it has sent its last."""
         while (data := await duplex.receive()) is not None:
             request = pb.WatchRequest.FromString(data)
             match request.WhichOneof("request_union"):
@@ -162,11 +163,8 @@ class WatchStream:
         key = request.key or b"\0"
         end = request.range_end
 
-        id = request.watch_id
-        if id == 0:
-            id = self._free_id()
-        elif id in self._watchers:
-            self._reject("mvcc: watcher duplicate ID")
+        if request.start_revision < 0:
+            self._reject(errors.COMPACTED.text)
             return
         try:
             self._service.state.auth.require(current_user.get(), READ, key, end)
@@ -177,8 +175,11 @@ class WatchStream:
         if end and end != b"\0" and key >= end:
             self._reject("mvcc: watcher range is empty")
             return
-        start = request.start_revision if request.start_revision > 0 else store.revision + 1
-        watcher = Watcher(self, id, key, end, start)
+        id = request.watch_id or self._free_id()
+        if id in self._watchers:
+            self._reject("mvcc: duplicate watch ID provided on the WatchStream")
+            return
+        watcher = Watcher(self, id, key, end, request.start_revision or store.revision + 1)
         watcher.prev_kv = request.prev_kv
         watcher.progress_notify = request.progress_notify
         watcher.fragment = request.fragment
@@ -208,13 +209,14 @@ class WatchStream:
     # ---- progress
 
     def _answer_progress(self) -> None:
-        """Answer a pending progress request once all watchers of this stream are synced."""
+        """Answer a pending progress request once all watchers of this stream are synced, unless it has none."""
         if not self._progress_requested or not all(self._hub.is_synced(w) for w in self._watchers.values()):
             return  # retried whenever the outbox is drained
         self._progress_requested = False
         if any(self._is_ahead(w) for w in self._watchers.values()):
             return  # as in etcd: a progress notification below a watch's start revision would look like a regression
-        self._respond(watch_id=_BROADCAST_ID)
+        if self._watchers:
+            self._respond(watch_id=_BROADCAST_ID)
 
     def _is_ahead(self, watcher: Watcher) -> bool:
         """Report whether a watcher starts at a future revision beyond the next one."""
@@ -232,19 +234,22 @@ class WatchStream:
             watcher.quiet = True
 
 
-def _fragments(events: list[bytes]) -> list[tuple[list[bytes], bool]]:
-    """Split encoded events into groups that each fit in one watch response. Return (events, whether this is the last
-    group) for each.
-    """
+def _fragments(header: bytes, watch_id: int, events: list[bytes], limit: int) -> list[bytes]:
+    """Encode events as watch responses below ``limit`` bytes, unless one is larger. Upstream: ``sendFragments``."""
+    whole = header + wire.watch_body(watch_id, events)
+    if len(whole) < limit:
+        return [whole]
+    room = limit - len(header + wire.watch_body(watch_id, (), fragment=True))
     parts: list[list[bytes]] = [[]]
     size = 0
     for event in events:
-        if size + len(event) > _FRAGMENT_BYTES and parts[-1]:
+        encoded_size = len(wire.watch_body(0, [event]))
+        if size + encoded_size >= room and parts[-1]:
             parts.append([])
             size = 0
         parts[-1].append(event)
-        size += len(event)
-    return [(part, part is parts[-1]) for part in parts]
+        size += encoded_size
+    return [header + wire.watch_body(watch_id, part, fragment=part is not parts[-1]) for part in parts]
 
 
 async def notify_periodically(service: WatchService, seconds: float) -> None:
