@@ -77,6 +77,8 @@ class Cacher:
         self._revision_requests: list[asyncio.Future[int]] = []
         self._fetching: asyncio.Task[None] | None = None
         self._watch: Any = None
+        self._nudging: asyncio.Task[None] | None = None
+        self._marked = 0  # the revision of the last Store.mark_progress
         self.on_change: list[Callable[[str], None]] = []
         """Called with the key of each change outside all resources' prefixes, such as other API servers' leases."""
         self.on_expiry: list[Callable[[], None]] = [stringcache.clear]
@@ -261,9 +263,21 @@ class Cacher:
             if loop.time() > deadline:
                 future.cancel()
                 raise too_large_resource_version(revision, self.revision)
-            # The last write was outside the prefix, so only a progress notification can advance the cache.
-            if self._watch is not None:
-                await self._watch.request_progress()
+            if self._nudging is None or self._nudging.done():
+                self._nudging = asyncio.create_task(self._nudge(), name="watch progress")
+
+    async def _nudge(self) -> None:
+        """Have the watch deliver the store's revision, which no event brings if the last write was outside the prefix.
+
+        An old etcd can answer a progress request ahead of the events. There, a write inside the prefix takes its place.
+        """
+        if self._watch is None or await self._watch.request_progress():
+            return
+        try:
+            if self._marked <= self.revision and await self.store.revision() > self.revision:
+                self._marked = await self.store.mark_progress()
+        except StatusError as error:
+            log.info("cannot advance the watch cache: %s", error)
 
     async def _store_revision(self) -> int:
         """Return the store's revision, read after this call began. Concurrent callers share one read."""

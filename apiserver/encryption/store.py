@@ -299,5 +299,5 @@ class _Watch:
     async def _decrypt(self, key: str, value: bytes) -> bytes:
         return self._store.decrypt(key, value)
 
-    async def request_progress(self) -> None:
-        await self._watch.request_progress()
+    async def request_progress(self) -> bool:
+        return await self._watch.request_progress()

@@ -42,6 +42,7 @@ _LARGER_THAN_MAX = "message larger than max"
 #: The most extra keys on one level of a transaction. etcd adds up the levels of a nested one, and allows 128 operations
 #: (``--max-txn-ops``). Three levels stay below that, and hold more keys than there are ports.
 _WIDTH = 41
+_PROGRESS_KEY = "minik8s-progress/mark"
 
 
 class KeyValue(NamedTuple):
@@ -233,6 +234,13 @@ class Store:
         """Return a lease that expires after about ``seconds``, deleting the keys written with it."""
         try:
             return (await self.client.lease_grant(seconds)).id
+        except EtcdError as error:
+            raise store_error(error) from error
+
+    async def mark_progress(self) -> int:
+        """Write a key that means nothing, and return the revision, which its event then brings to every watch."""
+        try:
+            return (await self.client.put(self.full(_PROGRESS_KEY), b"{}")).revision
         except EtcdError as error:
             raise store_error(error) from error
 

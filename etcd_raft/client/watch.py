@@ -7,6 +7,7 @@ its watch is cancelled at the server, and resumed once the queue is drained.
 
 import asyncio
 import logging
+import re
 from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Protocol
@@ -26,6 +27,20 @@ _PATH = "/etcdserverpb.Watch/Watch"
 _REQUIRE_LEADER = (("hasleader", "true"),)
 _BACKOFF = Backoff(initial=0.02, cap=1.0)
 _BROADCAST_ID = -1  # a progress response with this id is for every watch on the stream
+_STATUS_PATH = "/etcdserverpb.Maintenance/Status"
+_STATUS_SECONDS = 1.0
+
+
+def supports_progress_requests(version: str) -> bool:
+    """Return whether this release of etcd answers a progress request only after the events that the answer covers.
+
+    Upstream: ``endpointSupportsRequestWatchProgress``.
+    """
+    match = re.fullmatch(r"v?(\d+)\.(\d+)\.(\d+)(-[^+]+)?(\+.+)?", version)
+    if match is None:
+        return False
+    release = (int(match[1]), int(match[2]), int(match[3]), not match[4])  # a pre-release precedes its release
+    return (3, 4, 31, True) <= release < (3, 5, 0, False) or release >= (3, 5, 13, True)
 
 
 class Watcher:
@@ -74,9 +89,12 @@ class Watcher:
             await self._wake.wait()
         return self._queue.popleft()
 
-    async def request_progress(self) -> None:
-        """Request a progress notification, which arrives as a batch with ``is_progress``."""
-        self._stream.enqueue(pb.WatchRequest(progress_request=pb.WatchProgressRequest()))
+    async def request_progress(self) -> bool:
+        """Request a progress notification, which arrives as a batch with ``is_progress``, unless the request is lost.
+
+        Return False, and request nothing, unless the member's version is known to answer correctly.
+        """
+        return await self._stream.request_progress()
 
     # ---- called by the stream
 
@@ -96,9 +114,7 @@ class Watcher:
             self.next_revision = events[-1].kv.mod_revision + 1
             self._push(WatchBatch(events, events[-1].kv.mod_revision))
             return
-        if response.watch_id != _BROADCAST_ID:
-            # Only a notification for this specific watch advances the resume point: etcd before 3.4.25 and 3.5.8 can
-            # answer a progress request ahead of pending events.
+        if response.watch_id != _BROADCAST_ID:  # only a notification for this very watch moves the resume point
             self.next_revision = max(self.next_revision, revision + 1)
         self._push(WatchBatch([], revision, is_progress=True))
 
@@ -136,13 +152,14 @@ class WatchStream:
         self._pending: deque[Watcher] = deque()  # create requests are answered in order
         self._outbox: asyncio.Queue[Any] = asyncio.Queue()
         self._task: asyncio.Task[None] | None = None
-        self._connected = False
+        self._connection: Connection | None = None  # that of the open stream
+        self._version: str | None = None  # of the member that serves the open stream, once it is needed
 
     def add(self, watcher: Watcher) -> None:
         self._watchers[watcher] = None
         if self._task is None:
             self._task = asyncio.get_running_loop().create_task(self._run(), name="etcd-watch")
-        elif self._connected:
+        elif self._connection is not None:
             self.create(watcher)
 
     def remove(self, watcher: Watcher) -> None:
@@ -151,7 +168,7 @@ class WatchStream:
 
     def create(self, watcher: Watcher) -> None:
         """Send a watcher's create request. Does nothing while disconnected: reconnecting recreates all watches."""
-        if not self._connected:
+        if self._connection is None:
             return
         watcher.request.start_revision = watcher.next_revision
         request = pb.WatchRequest()
@@ -165,9 +182,25 @@ class WatchStream:
         if watch_id is not None and self._by_id.pop(watch_id, None) is not None:
             self._outbox.put_nowait(pb.WatchRequest(cancel_request=pb.WatchCancelRequest(watch_id=watch_id)))
 
-    def enqueue(self, request: Any) -> None:
-        if self._connected:
-            self._outbox.put_nowait(request)
+    async def request_progress(self) -> bool:
+        """Do as :meth:`Watcher.request_progress`. Each stream has its own check, since members are upgraded singly."""
+        outbox = self._outbox
+        if self._connection is None:
+            return True
+        version = self._version
+        if version is None:
+            try:
+                status = await self._connection.unary(_STATUS_PATH, b"", _STATUS_SECONDS)
+            except EtcdError as error:
+                log.debug("cannot read the store's version: %s", error)
+                return False
+            version = pb.StatusResponse.FromString(status).version
+            if outbox is self._outbox:
+                self._version = version
+        if not supports_progress_requests(version):
+            return False
+        outbox.put_nowait(pb.WatchRequest(progress_request=pb.WatchProgressRequest()))
+        return True
 
     async def close(self) -> None:
         task = self._task
@@ -203,7 +236,8 @@ class WatchStream:
         self._outbox = asyncio.Queue()
         self._pending.clear()
         self._by_id.clear()
-        self._connected = True
+        self._connection = connection
+        self._version = None
         for watcher in self._watchers:
             watcher.watch_id = None
             if not watcher.paused:
@@ -218,7 +252,7 @@ class WatchStream:
             if not answered:
                 raise
         finally:
-            self._connected = False
+            self._connection = None
             sender.cancel()
             stream.cancel()
             await asyncio.gather(sender, return_exceptions=True)

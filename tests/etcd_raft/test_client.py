@@ -20,6 +20,7 @@ from minik8s.etcd_raft.client import (
     op_txn,
     prefix_end,
 )
+from minik8s.etcd_raft.client.watch import supports_progress_requests
 from tests.etcd_raft.processes import ClusterProcesses
 from tests.ports import free_ports
 from tests.waiting import stretched
@@ -128,21 +129,22 @@ async def test_many_watches_on_one_stream_do_not_mix(client: EtcdClient) -> None
         assert [e.kv.value for e in await _events(two, 1)] == [b"two"]
 
 
-async def test_progress_request_returns_the_current_revision(client: EtcdClient) -> None:
-    async with client.watch(b"q") as watcher:
+async def test_progress_is_requested_only_from_a_store_that_answers_correctly(client: EtcdClient) -> None:
+    async with client.watch(b"q") as watcher, asyncio.timeout(stretched(10)):
         elsewhere = await client.put(b"other", b"1")
+        is_requested = await watcher.request_progress()
+        assert is_requested == supports_progress_requests((await client.status()).version)
+        await client.put(b"q", b"1")
+        batch = await anext(watcher)
+        assert batch.is_progress == is_requested
+        assert batch.revision >= elsewhere.revision
 
-        async def ask() -> None:
-            while True:  # a real etcd before 3.5.8 does not answer while a watch is behind
-                await watcher.request_progress()
-                await asyncio.sleep(0.1)
 
-        asking = asyncio.create_task(ask())
-        async with asyncio.timeout(stretched(10)):
-            async for batch in watcher:
-                if batch.is_progress and batch.revision >= elsewhere.revision:
-                    break
-        asking.cancel()
+def test_the_releases_that_answer_progress_requests_correctly_are_upstreams() -> None:
+    for version in ("3.4.31", "3.4.40", "3.5.13", "3.5.30", "3.6.0-rc.1", "3.6.8", "4.0.0+build"):
+        assert supports_progress_requests(version), version
+    for version in ("3.3.27", "3.4.23", "3.4.30", "3.5.0", "3.5.1", "3.5.12", "3.5.13-rc.0", "3.6", ""):
+        assert not supports_progress_requests(version), version
 
 
 async def test_compacted_revision_error_reports_the_oldest_revision(client: EtcdClient) -> None:
