@@ -1,5 +1,9 @@
 """The FastAPI application: a chain of filters in front of the routers. Upstream: ``DefaultBuildHandlerChain``."""
 
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+
 from fastapi import APIRouter, FastAPI
 from starlette.middleware import Middleware
 from starlette.types import ASGIApp
@@ -15,6 +19,9 @@ from minik8s.apiserver.filters.requestinfo import RequestInfoFilter
 from minik8s.apiserver.routes import dashboard, debug, groups, healthz, oidc, openapi, resources, version
 from minik8s.apiserver.routes.base import NotFound
 from minik8s.apiserver.routes.tracing import LazyTracing
+
+#: From the start of a shutdown. Requests get 5 s to end, and the supervisor kills a process after 6 s.
+_FLUSH_SECONDS = 5.5
 
 
 def filters(
@@ -63,6 +70,18 @@ class App(FastAPI):
         for router in (*routers(context), self._tracing.router(), *self._enable_faults()):
             # No router has a prefix or dependencies, and include_router would match each request twice.
             self.router.routes.extend(router.routes)
+
+    @contextlib.asynccontextmanager
+    async def flushing(self) -> AsyncIterator[None]:
+        """Deliver the buffered audit events and spans, with those of the requests that end during the block."""
+        now = asyncio.get_running_loop().time
+        deadline = now() + _FLUSH_SECONDS
+        if self._auditor is not None:
+            self._auditor.stop_batching()
+        yield
+        if self._auditor is not None:
+            await self._auditor.shutdown(deadline - now())
+        await self._tracing.shutdown()
 
     def _enable_faults(self) -> list[APIRouter]:
         """Add the fault filter if the server was started for it, and return the routers that control it."""

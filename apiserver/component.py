@@ -38,8 +38,9 @@ async def run(options: Options, world: World = MACHINE) -> int:
         capabilities.allow_privileged = options.allow_privileged
         context = build_context(options)
         authorities = (options.client_ca_file, options.requestheader_client_ca_file)
+        app = _app(context)
         server = build(
-            _app(context),
+            app,
             options.tls_cert_file,
             options.tls_private_key_file,
             *authorities,
@@ -67,10 +68,11 @@ async def run(options: Options, world: World = MACHINE) -> int:
         with liveness.stopping():
             await wait.cancel(bootstrapping)
             server.stop()
-            while not serving.done():  # the last requests may start new watches
-                for resource_cache in context.cacher.caches.values():
-                    resource_cache.close_watchers()
-                await asyncio.wait([serving], timeout=_DRAIN_POLL_SECONDS)
+            async with app.flushing():
+                while not serving.done():  # the last requests may start new watches
+                    for resource_cache in context.cacher.caches.values():
+                        resource_cache.close_watchers()
+                    await asyncio.wait([serving], timeout=_DRAIN_POLL_SECONDS)
             await wait.cancel(caching, compacting)
             await context.store.client.close()
 

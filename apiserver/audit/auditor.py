@@ -19,6 +19,7 @@ class PolicyAuditor:
     def __init__(self, rules: policy.Policy, backends: Sequence[Backend]) -> None:
         self._policy = rules
         self._backends = backends
+        self._buffered = [backend for backend in backends if isinstance(backend, BatchingWebhookBackend)]
 
     def begin(self, request: Request) -> AuditContext | None:
         """Return the request's audit context, or None if its audit level is ``None``. Call before impersonation."""
@@ -27,6 +28,14 @@ class PolicyAuditor:
         if decision.level == policy.NONE:
             return None
         return AuditContext(request, request.user, action, decision, current_world().time(), self._backends)
+
+    def stop_batching(self) -> None:
+        for backend in self._buffered:
+            backend.stop_batching()
+
+    async def shutdown(self, seconds: float) -> None:
+        for backend in self._buffered:
+            await backend.shutdown(seconds)
 
 
 def from_options(options: Options) -> PolicyAuditor:

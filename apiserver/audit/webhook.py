@@ -7,6 +7,7 @@ from collections import deque
 import orjson
 
 from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
+from minik8s.componentbase import wait
 
 log = logging.getLogger(__name__)
 #: The buffer size in events (upstream's default). Further events are dropped, and that is logged.
@@ -27,6 +28,7 @@ class BatchingWebhookBackend:
         self._buffered_bytes = 0
         self._batch_ready = asyncio.Event()
         self._posting: asyncio.Task[None] | None = None
+        self._in_flight = 0
 
     def write(self, line: bytes) -> None:
         """Buffer one JSON event. Raises OSError if the buffer is full."""
@@ -39,6 +41,21 @@ class BatchingWebhookBackend:
         if self._posting is None or self._posting.done():
             self._posting = asyncio.get_running_loop().create_task(self._post())
 
+    def stop_batching(self) -> None:
+        """Post what is buffered, and all later events, without waiting for a full batch."""
+        self._max_wait = 0.0
+        self._batch_ready.set()
+
+    async def shutdown(self, seconds: float) -> None:
+        """Post the remaining events within ``seconds``, and log how many were left. Upstream: ``Shutdown``."""
+        self.stop_batching()
+        if self._posting is None:
+            return
+        await asyncio.wait([self._posting], timeout=seconds)
+        if left := self._in_flight + len(self._buffer):
+            log.error("%d audit events were dropped: the webhook did not take them before the shutdown", left)
+        await wait.cancel(self._posting)
+
     async def _post(self) -> None:
         while self._buffer:
             try:
@@ -50,12 +67,14 @@ class BatchingWebhookBackend:
             if len(self._buffer) < self._batch_size:
                 self._batch_ready.clear()
             events = [orjson.Fragment(line) for line in batch]
+            self._in_flight = len(batch)
             try:
                 await self._server.post(
                     {"kind": "EventList", "apiVersion": "audit.k8s.io/v1", "metadata": {}, "items": events}
                 )
             except WebhookError as error:
                 log.error("%d audit events were dropped: %s", len(batch), error)
+            self._in_flight = 0
 
     def _take_batch(self) -> list[bytes]:
         """Take the next batch of at least one event from the buffer."""

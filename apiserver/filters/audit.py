@@ -13,10 +13,16 @@ _SWITCHING_PROTOCOLS = 101
 
 
 class Auditor(Protocol):
-    """What the filter needs of ``audit.auditor.PolicyAuditor``, which is imported only if auditing is configured."""
+    """What the server needs of ``audit.auditor.PolicyAuditor``, which is imported only if auditing is configured."""
 
     def begin(self, request: Request) -> AuditRecorder | None:
         """Return the request's audit context, or None if the policy does not audit it."""
+
+    def stop_batching(self) -> None:
+        """Deliver the buffered events, and all later ones, without delay."""
+
+    async def shutdown(self, seconds: float) -> None:
+        """Wait up to ``seconds`` for the delivery of the buffered events, and log those that are lost."""
 
 
 class AuditFilter:

@@ -37,6 +37,11 @@ class LazyTracing:
         """Return the filters to put after authentication and after authorization; none while tracing is off."""
         return ([], []) if self._api is None else self._api.filters()
 
+    async def shutdown(self) -> None:
+        """Export the spans that are still queued."""
+        if self._api is not None:
+            await self._api.tracer.shutdown()
+
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._load().serve(scope[REQUEST])
 

@@ -227,6 +227,13 @@ class Tracer:
 
     # --- export
 
+    async def shutdown(self) -> None:
+        """Send the spans that the exporter has queued, and close it."""
+        exporter = self._exporter
+        self._exporter = None
+        if exporter is not None:
+            await asyncio.to_thread(exporter.close)
+
     def _connect_exporter(self) -> None:
         settings = self._settings
         should_export = self.is_on and (settings.endpoint or otlp.is_configured())

@@ -39,3 +39,12 @@ async def test_buffer_and_batches_are_limited_in_bytes() -> None:
     assert max(server.posts) < 12 << 20
     poster.write(line)  # there is room again
     await poster._posting
+
+
+async def test_shutdown_logs_how_many_events_the_webhook_did_not_take(caplog: pytest.LogCaptureFixture) -> None:
+    server = Slow()
+    poster = BatchingWebhookBackend(server, 2, 3600.0)
+    for _ in range(5):
+        poster.write(b"{}")
+    await poster.shutdown(0.01)
+    assert "5 audit events were dropped" in caplog.text
