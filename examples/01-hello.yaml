@@ -29,10 +29,10 @@ spec:
           command: ["/bin/sh", "-c"]
           args:
             - |
-              mkdir -p /tmp/www && cd /tmp/www
+              cd "${TMPDIR:-/tmp}" && mkdir -p www && cd www || exit
               echo "<h1>Hello from $POD on $NODE</h1>" > index.html
               if command -v python3 > /dev/null; then exec python3 -m http.server 8080; fi
-              exec busybox httpd -f -p 8080 -h /tmp/www
+              exec busybox httpd -f -p 8080
           env:
             - name: POD
               valueFrom:

@@ -52,10 +52,10 @@ spec:
           command: ["/bin/sh", "-c"]
           args:
             - |
-              mkdir -p /tmp/www && cd /tmp/www
+              cd "${TMPDIR:-/tmp}" && mkdir -p www && cd www || exit
               echo "$GREETING from $(hostname), the secret has ${#PASSWORD} letters" > index.html
               if command -v python3 > /dev/null; then exec python3 -m http.server 8080; fi
-              exec busybox httpd -f -p 8080 -h /tmp/www
+              exec busybox httpd -f -p 8080
           envFrom:
             - configMapRef:
                 name: spread

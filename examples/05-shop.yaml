@@ -86,7 +86,7 @@ spec:
           command: ["/bin/sh", "-c"]
           args:
             - |
-              mkdir -p /tmp/www && cd /tmp/www
+              cd "${TMPDIR:-/tmp}" && mkdir -p www && cd www || exit
               cat > index.html <<PAGE
               <h1>The shop, served by $(hostname)</h1>
               <pre id="prices"></pre>
@@ -125,7 +125,7 @@ spec:
           command: ["/bin/sh", "-c"]
           args:
             - |
-              mkdir -p /tmp/www/api && cd /tmp/www
+              cd "${TMPDIR:-/tmp}" && mkdir -p www/api && cd www || exit
               echo '{"apples": 3, "pears": 4}' > api/prices
               exec python3 -m http.server 8086
           ports:

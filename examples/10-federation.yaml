@@ -92,9 +92,9 @@ spec:
           command: ["/bin/sh", "-c"]
           args:
             - |
-              mkdir -p /tmp/www && cd /tmp/www
+              cd "${TMPDIR:-/tmp}" && mkdir -p www && cd www || exit
               echo "$GREETING from $(hostname), the secret has ${#PASSWORD} letters" > index.html
-              if command -v busybox > /dev/null; then exec busybox httpd -f -p 8080 -h /tmp/www; fi
+              if command -v busybox > /dev/null; then exec busybox httpd -f -p 8080; fi
               exec python3 -m http.server 8080
           envFrom:
             - configMapRef:

@@ -21,9 +21,9 @@ def pod(name: str, command: str = "sleep 600", **labels: str) -> dict[str, Any]:
 def page_server(name: str) -> dict[str, Any]:
     """Build a pod that serves ``page`` at /index.html on port 8080, with a readiness probe."""
     serve = (
-        "mkdir -p /tmp/www; cd /tmp/www; echo page > index.html; echo started; "
+        "cd ${TMPDIR:-/tmp}; mkdir -p www; cd www; echo page > index.html; echo started; "
         "if command -v python3 >/dev/null; then exec python3 -m http.server 8080; fi; "
-        "exec busybox httpd -f -p 8080 -h /tmp/www"
+        "exec busybox httpd -f -p 8080"
     )
     made = pod(name, serve)
     probe = {"httpGet": {"path": "/index.html", "port": 8080}, "periodSeconds": 1}

@@ -18,7 +18,7 @@ from tests.kubelet.images.registry_server import build, tar_of
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
-SERVE = "mkdir /tmp/www; cd /tmp/www; echo hello > index.html; exec python3 -m http.server 8080"
+SERVE = "cd ${TMPDIR:-/tmp}; mkdir -p www; cd www; echo hello > index.html; exec python3 -m http.server 8080"
 
 
 def pod(name: str, command: str = "echo said; exec sleep 1000") -> dict[str, Any]:
