@@ -392,6 +392,7 @@ class RuntimeFeatures:
     # CRI has no fields for what a runtime lacks without root.
     unenforced_limits: tuple[str, ...] = ()  # of "cpu" and "memory"
     mounts_volumes: bool = True
+    confines_files: bool = True  # a container cannot use the machine's files as its own
     has_one_user: bool = False  # it has no subordinate ids
 
 

@@ -3,8 +3,8 @@
 - ``root``: namespaces, pod network, cgroups and overlayfs.
 - ``user``: one user namespace per pod, with its own filesystem, PIDs, hostname and IPC. There is a pod network only
   if we own the node's network namespace, and no limits. Without subordinate ids, a container has only one user.
-- ``plain``: no user namespaces. Containers are plain processes with their own directory, no volumes and only the
-  host image.
+- ``plain``: no user namespaces. Containers are plain processes of the host image, without volumes
+  (:mod:`.native.plain`).
 """
 
 from minik8s.componentbase.host import programs

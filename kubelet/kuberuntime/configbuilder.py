@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubelet.container.environment import environment
 from minik8s.kubelet.criapi import ContainerConfig, Device, Image, Mount
 from minik8s.kubelet.events import RecordEvent
-from minik8s.kubelet.kuberuntime import containerconfig
+from minik8s.kubelet.kuberuntime import containerconfig, limitations
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.references import ReferenceManager
@@ -53,6 +53,7 @@ class ConfigBuilder:
         ``plugins`` has what device plugins give the container. As upstream, its own settings take precedence, and the
         plugins' variables are expanded in its command, arguments and ``subPathExpr``, but not in its ``env``.
         """
+        limitations.require(pod, container, self._node, plugins)
         namespace = pod["metadata"]["namespace"]
 
         def skipped(source: str, keys: list[str]) -> None:

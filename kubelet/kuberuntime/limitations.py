@@ -1,13 +1,21 @@
-"""Finds what a pod asks for that a plain user's node cannot give. Each finding becomes a Warning event of the pod."""
+"""Finds what a pod asks for that a plain user's node cannot give.
 
+A container that would then work on the wrong files does not start. Other findings become Warning events of the pod.
+"""
+
+import os
 from collections.abc import Iterator
 
 from minik8s.apimachinery import v1
-from minik8s.kubelet.container import spec
+from minik8s.kubelet.container import security, spec
+from minik8s.kubelet.container.failures import config_error
+from minik8s.kubelet.criapi import ContainerConfig
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 
 _FIRST_UNPRIVILEGED_PORT = 1024
 _TOKEN_VOLUME_PREFIX = "kube-api-access-"
+_TOKEN_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
+_GET_USER_NAMESPACES = "without root, that takes user namespaces (see: mk8s doctor)"
 _NO_NETWORK_RIGHTS = (
     "this hostNetwork pod cannot change the node's network, open raw sockets or listen on ports below 1024: "
     "that takes root, or a rootless cluster with subordinate ids (see: mk8s doctor)"
@@ -17,6 +25,46 @@ _GET_SUBORDINATE_IDS = "that takes subordinate ids (see: mk8s doctor)"
 _POD_CAPABILITIES = frozenset({"ALL", "NET_ADMIN", "SYS_ADMIN", "SYS_PTRACE"})
 
 
+def require(pod: v1.Pod, container: v1.Container, node: NodeSettings, plugins: ContainerConfig | None) -> None:
+    """Raise ContainerFailure if the container would find the machine's files in place of those that it asks for.
+
+    ``plugins`` has what device plugins give it.
+    """
+    if not node.features.mounts_volumes:
+        has_devices = node.cdi_devices(pod, container) or (
+            plugins and (plugins.mounts or plugins.devices or plugins.cdi_devices)
+        )
+        if needed := [*_own_mounts(pod, container), *(["the container's devices"] if has_devices else [])]:
+            raise config_error(f"this node cannot mount {', '.join(needed)}: {_GET_USER_NAMESPACES}")
+    if not node.features.confines_files:
+        is_readonly = security.effective(pod, container).get("readOnlyRootFilesystem")
+        if setting := "readOnlyRootFilesystem" if is_readonly else _other_identity(pod, container):
+            raise config_error(
+                f"this node cannot apply {setting}, and has no Landlock to keep the container from the machine's "
+                f"files: {_GET_USER_NAMESPACES}"
+            )
+
+
+def _own_mounts(pod: v1.Pod, container: v1.Container) -> Iterator[str]:
+    """Describe each mount that a container asks for. The token that admission adds to every pod is not among them."""
+    for mount in container.get("volumeMounts") or ():
+        if not (mount["name"].startswith(_TOKEN_VOLUME_PREFIX) and mount["mountPath"] == _TOKEN_PATH):
+            yield f'volume "{mount["name"]}" at {mount["mountPath"]}'
+    for device in container.get("volumeDevices") or ():
+        yield f'volume "{device["name"]}" at {device["devicePath"]}'
+    if pod["spec"].get("hostAliases"):
+        yield "an /etc/hosts with hostAliases"
+    if (pod["spec"].get("dnsConfig") or {}).get("nameservers"):
+        yield "an /etc/resolv.conf with the nameservers of dnsConfig"
+
+
+def _other_identity(pod: v1.Pod, container: v1.Container) -> str:
+    """Return the setting with which a container asks for another user or group than the kubelet's; empty if none."""
+    context = security.effective(pod, container)
+    own = {"runAsUser": os.geteuid(), "runAsGroup": os.getegid()}
+    return next((f"{name}: {context[name]}" for name in own if context.get(name, own[name]) != own[name]), "")
+
+
 def met_by(pod: v1.Pod, node: NodeSettings) -> Iterator[tuple[str, str]]:
     """Yield the reason and message of each limitation of the node that affects the pod."""
     if not node.grants_network_rights and _needs_network_rights(pod):
@@ -24,9 +72,11 @@ def met_by(pod: v1.Pod, node: NodeSettings) -> Iterator[tuple[str, str]]:
     if ignored := [name for name in node.features.unenforced_limits if _has_limit(pod, name)]:
         cause = "without root, that takes cgroup v2 and a systemd that delegates the controllers (see: mk8s doctor)"
         yield "LimitsNotEnforced", f"this pod's {' and '.join(ignored)} limits are not enforced: {cause}"
-    if not node.features.mounts_volumes and (volumes := _own_volumes(pod)):
-        cause = "without root, that takes user namespaces (see: mk8s doctor)"
-        yield "VolumesNotMounted", f"this pod's volumes ({', '.join(volumes)}) are not mounted: {cause}"
+    if not node.features.mounts_volumes and node.features.confines_files:
+        for container in spec.every_container(pod):
+            if other := _other_identity(pod, container):
+                loss = f"container {container['name']} runs as the node's user, and not with {other}"
+                yield "UserNotApplied", f"{loss}: {_GET_USER_NAMESPACES}"
     if node.features.has_one_user:
         for container in spec.every_container(pod):
             yield from _met_with_one_user(pod, container)
@@ -50,20 +100,14 @@ def _met_with_one_user(pod: v1.Pod, container: v1.Container) -> Iterator[tuple[s
 
 
 def _added_capabilities(container: v1.Container) -> set[str]:
-    security = container.get("securityContext") or {}
-    added = {name.upper().removeprefix("CAP_") for name in (security.get("capabilities") or {}).get("add") or ()}
-    return added | {"ALL"} if security.get("privileged") else added
+    context = container.get("securityContext") or {}
+    added = {name.upper().removeprefix("CAP_") for name in (context.get("capabilities") or {}).get("add") or ()}
+    return added | {"ALL"} if context.get("privileged") else added
 
 
 def _has_limit(pod: v1.Pod, resource: str) -> bool:
     requirements = [pod["spec"].get("resources"), *(each.get("resources") for each in spec.every_container(pod))]
     return any(resource in (each.get("limits") or ()) for each in requirements if each)
-
-
-def _own_volumes(pod: v1.Pod) -> list[str]:
-    """Return the names of a pod's volumes, without the one that admission adds to every pod."""
-    names = [volume["name"] for volume in pod["spec"].get("volumes") or ()]
-    return [name for name in names if not name.startswith(_TOKEN_VOLUME_PREFIX)]
 
 
 def _needs_network_rights(pod: v1.Pod) -> bool:

@@ -106,7 +106,7 @@ QUOTED = {
     # Warning events whose type the derivation does not see beside their reason.
     warning: """
         AnnotationIgnored AnnotationInvalid NotServed CIDRNotAvailable CapabilitiesNotEffective GroupNotApplied
-        LimitsNotEnforced NoNodeNetworkRights VolumesNotMounted CertificateExpired CertificateOverdueForRefresh""",
+        LimitsNotEnforced NoNodeNetworkRights UserNotApplied CertificateExpired CertificateOverdueForRefresh""",
     waiting_state: """
         CreateContainerConfigError CreateContainerError DeviceUnavailable ErrImagePull ImageInspectError
         ImagePullBackOff InvalidImageName PostStartHookError RestartingAllContainers RunContainerError""",
@@ -204,7 +204,7 @@ def test_every_warning_event_is_quoted(derived):
 
 
 def test_a_warning_is_quoted_beside_a_finding_that_does_not_cover_it():
-    assert "VolumesNotMounted" in said(warned(crashed(), "VolumesNotMounted", "the message"))
+    assert "UserNotApplied" in said(warned(crashed(), "UserNotApplied", "the message"))
     assert "the message" not in said(warned(crashed(), "BackOff", "the message"))
 
 

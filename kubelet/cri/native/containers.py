@@ -20,7 +20,7 @@ from minik8s.componentbase import wait
 from minik8s.componentbase.host import trees
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.native import devices, spec, usage
-from minik8s.kubelet.cri.native.images import NativeImages
+from minik8s.kubelet.cri.native.images import NativeImages, only_host_image
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
@@ -91,6 +91,8 @@ class Containers:
         if not self._sandboxes.is_ready(sandbox):
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not ready")
         image = self._images.files(config.image)
+        if sandbox.mode == "plain" and not image.is_host:  # built or loaded; the machine's files would stand in for it
+            raise RuntimeServiceError(only_host_image(config.image))
         spec.command(config, image)  # an image without a command fails here, as CreateContainer does
         if sandbox.mode != "plain" and config.security.seccomp_profile.startswith("localhost/"):
             spec.seccomp_filter(config.security, 0)  # likewise, so that the pod waits for a profile's installer

@@ -23,6 +23,11 @@ def with_tag(name: str) -> str:
     return name if ":" in name.rpartition("/")[2] else f"{name}:latest"
 
 
+def only_host_image(image: str) -> str:
+    """Return why a node whose containers are plain processes refuses an image."""
+    return f"image {image}: without root and without user namespaces only images {HOST_PREFIX}... can run"
+
+
 class NativeImages:
     """The native runtime's :class:`kubelet.criapi.ImageService`."""
 
@@ -53,9 +58,7 @@ class NativeImages:
         if image.startswith(HOST_PREFIX):
             return self.host_image(image).id
         if self._runtime_mode.mode == "plain":
-            raise RuntimeServiceError(
-                f"image {image}: without root and without user namespaces only images {HOST_PREFIX}... can run"
-            )
+            raise RuntimeServiceError(only_host_image(image))
         try:
             return await self.restore(image, self._store.pull) or await self._store.pull(image, auth)
         finally:

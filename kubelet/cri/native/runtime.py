@@ -25,6 +25,7 @@ from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.session import Session, pipes
 from minik8s.kubelet.cri.portforward import connect
+from minik8s.kubelet.cri.shim import landlock
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
@@ -153,6 +154,7 @@ class NativeRuntime:
             user_namespaces=mode == "root" and release >= (5, 19),  # overlayfs on idmapped layers
             unenforced_limits=() if mode == "root" else self._node.cgroups.unenforced_limits(),
             mounts_volumes=mode != "plain",
+            confines_files=mode != "plain" or landlock.is_available(),
             has_one_user=mode == "user" and not other_users(),
         )
 

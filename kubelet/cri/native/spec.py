@@ -17,6 +17,8 @@ A launch spec holds only builtin types, because it is sent with ``marshal``. The
     lower               the image's layers, relative to ``layers``
     programs            host directories, such as /usr, that are mounted as part of the image
     hide                paths to hide from the container
+    folder              the private folder of a plain process, which is its home and temporary directory
+    landlock            (path, rights) for all that a plain process may use; empty if it is not confined
     mounts              (source, target, read-only, propagation, volume) tuples; a non-empty volume is a
                         directory that the source may not leave
     devices             (the node's device, name below /dev) for each device node to create
@@ -46,13 +48,14 @@ from typing import Any
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import criapi, sysctls
+from minik8s.kubelet.cri.native import plain
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.seccomp import ProfileError, compile_profile
 from minik8s.kubelet.cri.native.seccompdefault import default_profile
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.podfiles import read_profile
-from minik8s.kubelet.cri.shim import users
+from minik8s.kubelet.cri.shim import landlock, users
 from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 
@@ -288,7 +291,9 @@ def container_spec(
     joined = ["user"] if sandbox.users else []
     joined += [kind for kind in pause_spec(sandbox, "")["new"] if kind != "mnt"]
     capabilities = _capabilities(security, devices_limited)
-    default_cwd = directory + "/work" if sandbox.mode == "plain" else "/"
+    cwd = config.working_dir or image.working_dir
+    folder = plain.private_folder(directory)
+    is_confined = sandbox.mode == "plain" and landlock.is_available()
     return {
         "directory": directory,
         "mode": sandbox.mode,
@@ -305,6 +310,8 @@ def container_spec(
         "lower": list(image.lower),
         "programs": list(image.programs),
         "hide": hide if image.is_host or image.on_host else [],
+        "folder": folder,
+        "landlock": plain.rules(folder, hide, readonly=security.readonly_rootfs) if is_confined else [],
         "mounts": mounts,
         "devices": devices,
         "anonymous": anonymous,
@@ -312,7 +319,7 @@ def container_spec(
         "images": _image_mounts(config, volumes),
         "args": command(config, image),
         "env": environment(config, image, pod.hostname),
-        "cwd": config.working_dir or image.working_dir or default_cwd,
+        "cwd": plain.working_directory(cwd, folder) if sandbox.mode == "plain" else cwd or "/",
         **_identity(security, image, sandbox.mode),
         "capabilities": capabilities,
         "privileged": security.privileged,

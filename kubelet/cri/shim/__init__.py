@@ -11,5 +11,5 @@ recorded deletions (:mod:`._whiteouts`) and additions to the host's :mod:`.progr
 user, groups and capabilities; without subordinate ids, that takes :mod:`.singleuser`, and :mod:`.subids` explains
 what still fails. Trusted processes talk over :mod:`.wire`; those inside a container use
 :mod:`.handshake`. :mod:`.processes` identifies and kills processes, and :mod:`.syscalls` wraps system calls.
-:mod:`.pin` pins subPath mounts for Docker and containerd.
+:mod:`.landlock` confines a container that has no namespaces. :mod:`.pin` pins subPath mounts for Docker and containerd.
 """

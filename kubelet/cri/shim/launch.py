@@ -16,6 +16,7 @@ The launch spec is a dict, which ``minik8s.kubelet.cri.native.spec`` builds and 
 - ``users`` is the first host uid of the pod's own user namespace, or 0 if it has none.
 - ``set_groups`` says whether more than one id is available. If not, see :mod:`.singleuser`.
 - ``ids`` are the user's, as the container's start has resolved them. The monitor adds them for an exec.
+- ``landlock`` has the rules that confine a ``plain`` container and its execs; none if the kernel lacks Landlock.
 - ``null_stdin`` says that an exec has no input.
 """
 
@@ -28,7 +29,7 @@ import stat
 import sys
 from posixpath import isfile, join
 
-from . import _dev, apparmor, handshake, identity, paths, rootfs, singleuser, syscalls, users
+from . import _dev, apparmor, handshake, identity, landlock, paths, rootfs, singleuser, syscalls, users
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -315,9 +316,11 @@ def _assume_identity(
         posix.chdir(cwd)  # as in runc: first as root, then as the user, who may be the only one allowed to
     except PermissionError:
         entered = False
-    home = spec["cwd"] if spec["mode"] == "plain" else _switch_user(spec, nested, sync)
+    home = spec["folder"] if spec["mode"] == "plain" else _switch_user(spec, nested, sync)
     if not environment.get("HOME"):
         environment["HOME"] = home
+    if spec["mode"] == "plain":
+        environment.setdefault("TMPDIR", home)
     if not entered:
         posix.chdir(cwd)
     try:
@@ -356,12 +359,16 @@ def _switch_user(spec: dict[str, Any], nested: singleuser.Namespace | None, sync
 
 
 def _restrict_and_exec(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
-    """Apply the final restrictions (parent-death signal, no_new_privs, seccomp) and exec the container's command."""
+    """Apply the final restrictions (parent-death signal, Landlock, no_new_privs, seccomp) and exec the command."""
     if spec["tty"]:
         fcntl.ioctl(0, _TIOCSCTTY, 0)
     # Set after the identity change, which clears it. Without its monitor, the container's exit would go unrecorded.
     syscalls.prctl(syscalls.PR_SET_PDEATHSIG, _signal.SIGKILL)
     reset_signals()
+    if spec["landlock"]:
+        terminal = [(paths.by_descriptor(0), landlock.WRITE)] if spec["tty"] else []  # for /dev/stdout
+        landlock.confine([*spec["landlock"], *terminal])
+        syscalls.capset(syscalls.capget() & spec["capabilities"])  # with some, root could read other processes' memory
     if spec["no_new_privs"]:
         syscalls.prctl(syscalls.PR_SET_NO_NEW_PRIVS, 1)
         if spec["seccomp"]:  # as late as can be: a profile of the user's own needs to allow only what the program does

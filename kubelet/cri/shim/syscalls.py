@@ -77,6 +77,11 @@ _SYS_CLOSE_RANGE = 436
 _SYS_OPEN_TREE = 428
 _SYS_MOVE_MOUNT = 429
 _SYS_MOUNT_SETATTR = 442
+_SYS_LANDLOCK_CREATE_RULESET = 444
+_SYS_LANDLOCK_ADD_RULE = 445
+_SYS_LANDLOCK_RESTRICT_SELF = 446
+_LANDLOCK_CREATE_RULESET_VERSION = 1
+_LANDLOCK_RULE_PATH_BENEATH = 1
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _syscall = _libc.syscall
@@ -257,6 +262,32 @@ def seccomp(program: bytes) -> None:
     """
     block = _Program(len(program) // 8, program)
     prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, ctypes.addressof(block))
+
+
+def landlock_version() -> int:
+    result = _call(_SYS_LANDLOCK_CREATE_RULESET, 0, 0, _LANDLOCK_CREATE_RULESET_VERSION)
+    return _check(result, "landlock_create_ruleset")
+
+
+def landlock_create_ruleset(rights: int) -> int:
+    """Return the descriptor of a new ruleset, which denies these rights to files unless a rule grants them."""
+    handled = ctypes.c_uint64(rights)  # the first field of struct landlock_ruleset_attr
+    result = _call(_SYS_LANDLOCK_CREATE_RULESET, ctypes.addressof(handled), ctypes.sizeof(handled), 0)
+    return _check(result, "landlock_create_ruleset")
+
+
+class _PathBeneath(ctypes.Structure):
+    _fields_ = [("allowed_access", ctypes.c_uint64), ("parent_fd", ctypes.c_int32)]
+
+
+def landlock_add_rule(ruleset: int, fd: int, rights: int) -> None:
+    rule = _PathBeneath(rights, fd)
+    result = _call(_SYS_LANDLOCK_ADD_RULE, ruleset, _LANDLOCK_RULE_PATH_BENEATH, ctypes.addressof(rule), 0)
+    _check(result, "landlock_add_rule")
+
+
+def landlock_restrict_self(ruleset: int) -> None:
+    _check(_call(_SYS_LANDLOCK_RESTRICT_SELF, ruleset, 0), "landlock_restrict_self")
 
 
 def name_argument(name: str) -> int:

@@ -9,10 +9,12 @@ import psutil
 import pytest
 
 from minik8s.kubelet.cri import connect, privileges
+from minik8s.kubelet.cri.native import plain as plain_files
 from minik8s.kubelet.cri.native.containers import signal_number
+from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.purge import purge
-from minik8s.kubelet.cri.shim import launch, users
-from minik8s.kubelet.criapi import ContainerState, LinuxResources, RuntimeServiceError
+from minik8s.kubelet.cri.shim import landlock, launch, users
+from minik8s.kubelet.criapi import ContainerState, LinuxResources, RuntimeServiceError, SecurityContext
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.kubelet.cri.streams import collect, read_until
 
@@ -40,13 +42,71 @@ async def test_a_container_runs_once_and_leaves_its_output_and_exit_code(plain, 
     status = await plain.ended(container)
     assert (status.exit_code, status.reason, status.message) == (3, "Error", "")
     lines = [line.split(" ", 3) for line in Path(status.log_path).read_text().splitlines()]
-    assert {stream: text for _, stream, _, text in lines} == {"stdout": f"{directory} {directory}", "stderr": "oops"}
+    home = Path(plain.root_dir, "native/containers", container, "upper")
+    assert {stream: text for _, stream, _, text in lines} == {"stdout": f"{home}{directory} {home}", "stderr": "oops"}
+    assert not directory.parent.exists()
     with pytest.raises(RuntimeServiceError, match="not CONTAINER_CREATED"):
         await plain.runtime.start_container(container)
     with pytest.raises(RuntimeServiceError, match="not running"):
         await plain.shell(container, "true")
     await plain.runtime.remove_container(container)
     assert await plain.runtime.list_containers() == []
+
+
+needs_landlock = pytest.mark.skipif("not landlock.is_available()", reason="the kernel has no Landlock")
+#: Prints each command that succeeds. ``$MINE`` is a folder of the user's.
+ATTEMPTS = """
+for attempt in 'cat $MINE/notes' 'ls $MINE' 'echo >$MINE/notes' 'touch $MINE/new' 'rm $MINE/notes' 'mv $MINE/notes .' \\
+    'ln $MINE/notes .' 'ls /etc' 'cat /etc/shadow' 'cat /proc/$OWNER/environ' 'cat /proc/self/root$MINE/notes' \\
+    'mknod disk b 7 0' 'ls ..' 'cat /etc/os-release' 'ls /usr/bin' 'mktemp' 'echo >page' 'mkdir -p ~/a; mv page ~/a'
+do (eval "$attempt") >/dev/null 2>&1 && echo "$attempt"; done; true
+"""
+READS = ["cat /etc/os-release", "ls /usr/bin"]
+WRITES = ["mktemp", "echo >page", "mkdir -p ~/a; mv page ~/a"]
+
+
+@needs_landlock
+@pytest.mark.parametrize(("readonly", "allowed"), [(False, READS + WRITES), (True, READS)])
+async def test_a_container_and_its_execs_read_the_image_and_write_only_to_their_folder(
+    plain, tmp_path, readonly, allowed
+):
+    mine = tmp_path / "mine"
+    mine.mkdir()
+    (mine / "notes").write_text("mine")
+    envs = [("MINE", str(mine)), ("OWNER", str(os.getpid()))]
+    fields = {"envs": envs, "security": SecurityContext(readonly_rootfs=readonly), "working_dir": ""}
+    sandbox = await plain.sandbox()
+    assert (await plain.output(sandbox, ATTEMPTS, **fields)).splitlines() == allowed
+    container = await plain.run(sandbox, IDLE, **fields)
+    assert (await plain.shell(container, ATTEMPTS)).splitlines() == allowed
+    assert {path.name: path.read_text() for path in mine.iterdir()} == {"notes": "mine"}
+
+
+@needs_landlock
+async def test_a_confined_container_can_reopen_its_terminal(plain):
+    assert (await plain.output(await plain.sandbox(), "echo said >/dev/stdout", tty=True)).strip() == "said"
+
+
+async def test_without_landlock_the_working_directory_is_still_private(plain, tmp_path, monkeypatch):
+    monkeypatch.setattr(landlock, "is_available", lambda: False)
+    (tmp_path / "notes").touch()
+    assert await plain.output(await plain.sandbox(), "touch page; ls", working_dir=str(tmp_path)) == "page"
+    assert not (await plain.runtime.features()).confines_files
+
+
+def test_a_clusters_folder_among_the_programs_is_left_out(tmp_path, monkeypatch):
+    for name in ("bin", "local/lib", "local/mk8s/pki"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "link").symlink_to("local")
+    monkeypatch.setattr(plain_files.host, "programs", lambda: [str(tmp_path)])
+    paths = [Path(path) for path, _ in plain_files.rules("/folder", [f"{tmp_path}/local/mk8s"], readonly=False)]
+    assert {path for path in paths if path.is_relative_to(tmp_path)} == {tmp_path / "bin", tmp_path / "local/lib"}
+
+
+async def test_a_built_image_does_not_run_on_the_machines_files(plain, monkeypatch):
+    monkeypatch.setattr(plain.images, "files", lambda image: ImageFiles(id="sha256:1", on_host=True))
+    with pytest.raises(RuntimeServiceError, match=r"image shop:1: .* only images mk8s\.local/"):
+        await plain.create(await plain.sandbox(), "true", image="shop:1")
 
 
 async def test_a_command_is_searched_in_the_path_past_files_that_cannot_run(plain, tmp_path):

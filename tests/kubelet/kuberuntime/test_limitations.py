@@ -1,9 +1,14 @@
 """A pod is told of a limitation of a plain user's node only if it meets it."""
 
+import os
+from unittest.mock import Mock
+
 import pytest
 
-from minik8s.kubelet.criapi import RuntimeFeatures
+from minik8s.kubelet.container.failures import ContainerFailure
+from minik8s.kubelet.criapi import ContainerConfig, ContainerMetadata, Device, Image, RuntimeFeatures
 from minik8s.kubelet.kuberuntime import limitations
+from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.layout import Layout
 
@@ -16,8 +21,8 @@ FEW = RuntimeFeatures(unenforced_limits=("cpu",), mounts_volumes=False)
         ({}, {"resources": {"limits": {"cpu": "1"}}}, ["LimitsNotEnforced"]),
         ({"resources": {"limits": {"cpu": "1"}}}, {}, ["LimitsNotEnforced"]),
         ({}, {"resources": {"limits": {"memory": "1Gi"}, "requests": {"cpu": "1"}}}, []),
-        ({"volumes": [{"name": "data"}]}, {}, ["VolumesNotMounted"]),
-        ({"volumes": [{"name": "kube-api-access-x"}]}, {}, []),
+        ({"securityContext": {"runAsUser": os.geteuid() + 1}}, {}, ["UserNotApplied"]),
+        ({"securityContext": {"runAsUser": os.geteuid()}}, {}, []),
         ({"hostNetwork": True}, {"ports": [{"containerPort": 80}]}, ["NoNodeNetworkRights"]),
         ({}, {"ports": [{"containerPort": 80}]}, []),
     ],
@@ -47,3 +52,53 @@ def test_what_one_user_cannot_have_is_named(ids, added, reasons):
     limited = NodeSettings("n", [], layout, features=RuntimeFeatures(has_one_user=True))
     assert [reason for reason, _ in limitations.met_by(pod, limited)] == reasons
     assert not list(limitations.met_by(pod, NodeSettings("n", [], layout)))
+
+
+TOKEN = {"name": "kube-api-access-x", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"}
+UNCONFINED = RuntimeFeatures(mounts_volumes=False, confines_files=False)
+
+
+def build(features, pod_fields, container_fields, plugins=None):
+    container = {"name": "main", "image": "host", **container_fields}
+    pod = {"metadata": {"name": "p", "namespace": "n", "uid": "u"}, "spec": {"containers": [container], **pod_fields}}
+    node = NodeSettings("n", [], Layout("/node", on_disk=False), features=features)
+    volumes = Mock(**{"mounts.return_value": [], "devices.return_value": []})
+    builder = ConfigBuilder(node, Mock(), Mock(), volumes, list, Mock())
+    return builder.container(pod, container, Image("id", [], [], 0), 0, plugins)
+
+
+@pytest.mark.parametrize(
+    ("features", "pod_fields", "container_fields", "cause"),
+    [
+        (FEW, {}, {"volumeMounts": [TOKEN, {"name": "v", "mountPath": "/data"}]}, 'mount volume "v" at /data: '),
+        (FEW, {}, {"volumeMounts": [TOKEN | {"mountPath": "/home"}]}, "at /home"),
+        (FEW, {}, {"volumeDevices": [{"name": "v", "devicePath": "/dev/sda"}]}, "at /dev/sda"),
+        (FEW, {"hostAliases": [{"ip": "192.0.2.1", "hostnames": ["db"]}]}, {}, "hostAliases"),
+        (FEW, {"dnsConfig": {"nameservers": ["192.0.2.1"]}}, {}, "dnsConfig"),
+        (UNCONFINED, {}, {"securityContext": {"readOnlyRootFilesystem": True}}, "apply readOnlyRootFilesystem"),
+        (UNCONFINED, {"securityContext": {"runAsUser": os.geteuid() + 1}}, {}, "apply runAsUser"),
+        (UNCONFINED, {}, {"securityContext": {"runAsGroup": os.getegid() + 1}}, "apply runAsGroup"),
+    ],
+)
+def test_a_container_that_would_work_on_the_machines_files_does_not_start(
+    features, pod_fields, container_fields, cause
+):
+    with pytest.raises(ContainerFailure, match=cause) as failure:
+        build(features, pod_fields, container_fields)
+    assert failure.value.reason == "CreateContainerConfigError"
+    assert build(RuntimeFeatures(), pod_fields, container_fields).image == "host"
+
+
+def test_a_plugins_device_needs_a_mount_too():
+    plugins = ContainerConfig(ContainerMetadata("main"), "host", devices=[Device("/dev/sda", "/dev/loop0", "rw")])
+    with pytest.raises(ContainerFailure, match="cannot mount the container's devices"):
+        build(FEW, {}, {}, plugins)
+
+
+@pytest.mark.parametrize(
+    ("features", "context"),
+    [(FEW, {"readOnlyRootFilesystem": True, "runAsUser": os.geteuid() + 1}), (UNCONFINED, {"runAsUser": os.geteuid()})],
+)
+def test_a_container_without_mounts_of_its_own_starts_beside_one_that_has_some(features, context):
+    fields = {"volumeMounts": [TOKEN], "securityContext": context}
+    assert build(features, {"volumes": [{"name": "data"}]}, fields).image == "host"

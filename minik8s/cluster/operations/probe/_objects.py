@@ -88,7 +88,7 @@ def _pod(name: str, node: Object, user: int | None, script: list[str]) -> Object
         "securityContext": {
             "allowPrivilegeEscalation": False,
             "capabilities": {"drop": ["ALL"]},
-            "readOnlyRootFilesystem": True,
+            "readOnlyRootFilesystem": bool(user),  # a node that lacks other users may lack this too
         },
     }
     on_node = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node["metadata"]["name"]]}]}
