@@ -45,7 +45,7 @@ class Host(NamedTuple):
     - ``spec`` is the cluster to start.
     - ``why_not`` is the reason why its nodes cannot have network namespaces, or empty if they can.
     - ``accept_less`` makes missing isolation a warning instead of an error. It is set if the user chose the runtime
-      or the cluster already exists.
+      or the cluster already has nodes.
     - ``home`` is the cluster's directory, if it has one yet.
     - ``is_thorough`` adds the trials that would delay a start.
     """

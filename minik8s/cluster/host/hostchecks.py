@@ -62,23 +62,24 @@ class NoUserNamespaces(ClusterError):
 def _user_namespaces(host: Host) -> Finding | None:
     if isinstance(host.spec.network, Rootless) or not (error := unshare_error()):
         return None
-    lost = "no image from a registry runs, no volume can be mounted, and containers are plain processes"
-    brief = "containers are plain processes, without registry images or volumes"
+    lost = "no image from a registry runs, no volume can be mounted, and pods are processes on this machine's network"
+    brief = "without user namespaces, containers are plain processes, and have no registry images or volumes"
+    # A container's files and network are already apart from the user's.
+    is_refused = not (host.accept_less or system.is_in_container())
     cause, fix = remedies.user_namespaces()
     commands = _switch_commands()
-    if not remedies.apparmor_restricts():
-        return Finding(f"user namespaces are not allowed ({cause or error})", lost, fix, commands=commands, brief=brief)
-    fixes = [
-        fix,
-        "or, for this Python only: mk8s doctor --fix (mk8s doctor --apparmor-profile prints its profile)",
-        'or run as root: sudo env "PATH=$PATH" COMMAND',
-    ]
+    fixes = [fix]
+    if remedies.apparmor_restricts():
+        fixes.append("or, for this Python only: mk8s doctor --fix (mk8s doctor --apparmor-profile prints its profile)")
+        fixes.append('or run as root: sudo env "PATH=$PATH" COMMAND')
+        commands += remedies.apparmor_installation()
+    else:
+        cause = f"user namespaces are not allowed ({cause or error})"
     if os.access("/var/run/docker.sock", os.W_OK):
-        fixes.append("or use Docker: --runtime docker")
-    if not host.accept_less:
+        fixes.append("or use Docker: --provider compose, or --runtime docker")
+    if is_refused:
         fixes.append("or go without: --nodes 0 (API only), --runtime native (plain processes)")
-    commands += remedies.apparmor_installation()
-    return Finding(cause, lost, "\n       ".join(fixes), not host.accept_less, commands, brief=brief)
+    return Finding(cause, lost, "\n       ".join(fixes), is_refused, commands, brief=brief)
 
 
 def _switch_commands() -> tuple[Command, ...]:

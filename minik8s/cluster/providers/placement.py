@@ -133,4 +133,8 @@ def _compose() -> "Orchestrator":
 
 
 def _lacks_user_namespaces() -> bool:
-    return not has_root() and remedies.apparmor_restricts() and bool(hostchecks.unshare_error())
+    """Try only where a setting forbids them, since the trial would delay every start."""
+    if has_root():
+        return False
+    is_switched_off = bool(remedies.user_namespace_switches()) and not system.is_in_container()
+    return (remedies.apparmor_restricts() or is_switched_off) and bool(hostchecks.unshare_error())

@@ -253,3 +253,12 @@ def socket_path(path: "os.PathLike[str]") -> Iterator[str]:
         with tempfile.TemporaryDirectory(prefix="mk8s-", dir="/tmp") as short:  # macOS's $TMPDIR is itself long
             os.symlink(os.path.abspath(folder), f"{short}/to")
             yield f"{short}/to/{name}"
+
+
+def is_in_container() -> bool:
+    """Return whether this process is in a container of Docker, Podman or Kubernetes.
+
+    One of Toolbx or Distrobox does not count, since it has the user's home and network.
+    """
+    is_marked = any(map(os.path.isfile, ("/.dockerenv", "/run/.containerenv")))
+    return (is_marked or "KUBERNETES_SERVICE_HOST" in os.environ) and not os.path.exists("/run/.toolboxenv")

@@ -24,6 +24,7 @@ pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables")]
 needs_uidmap = pytest.mark.binary("newuidmap")
 
 AS_ROOT = remedies.up_as_root()
+CONTAINER = "confined; touch /run/.containerenv"
 #: With a process namespace too, so that nothing outlives the command.
 ISOLATED = ("unshare", "--net", "--cgroup", "--pid", "--kill-child", "--mount-proc")
 #: A machine that has everything. A test's script changes it, and may set ``become``: what goes before the command.
@@ -64,8 +65,9 @@ if not os.fork():
     while True:
         query, client = server.recvfrom(512); server.sendto(query[:2] + bytes([129, $2]) + query[4:], client)"
 }
-# Only the user's own namespace can be created.
+# Only the user's own namespace can be created, and this is no container.
 confined() {
+    [ ! -e /.dockerenv ] || mount --bind /dev/null /.dockerenv; unset KUBERNETES_SERVICE_HOST
     echo 'echo 1 >/proc/sys/user/max_user_namespaces; exec unshare -U --map-user=1000 --map-group=1000 "$@"' >/run/become
     become="unshare --user --map-root-user sh /run/become"
 }
@@ -182,8 +184,8 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
             "memory limits",
             "loginctl enable-linger",
         ),
-        ("confined", "user namespaces", "user namespaces are not allowed", "no volume", AS_ROOT),
-        ("confined", "node network", "does not let users make", "no cluster DNS", AS_ROOT),
+        (CONTAINER, "user namespaces", "user namespaces are not allowed", "no volume", AS_ROOT),
+        (CONTAINER, "node network", "does not let users make", "no cluster DNS", AS_ROOT),
     ],
     ids=lambda value: value if len(value) < 20 else "",
 )
@@ -331,7 +333,7 @@ mk8s() { "$python" -m minik8s.cli "$@"; }
 sudo() { PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
 unset MK8S_COMMAND; trap 'mk8s down --purge' EXIT
 confined; $become "$python" -m minik8s.cli doctor >checked
-$become "$python" -m minik8s.cli up; $become "$python" -m minik8s.cli down
+$become "$python" -m minik8s.cli up --runtime native; $become "$python" -m minik8s.cli down
 eval "$(sed -n 's/^ *fix: //p' checked | head -n 1)" >started 2>&1
 eval "$(sed -n '/created without node networks/,$ s/^ *fix: //p' started | head -n 1)"
 mk8s doctor
@@ -440,6 +442,32 @@ def test_apparmors_restriction_is_refused_with_the_remedies(mk8s_on, python_on, 
     assert "fix: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\n" in said
     assert "mk8s doctor --apparmor-profile" in said
     assert not list(tmp_path.rglob("cluster.json"))
+
+
+@pytest.mark.parametrize("command", ["doctor", "up", "with -- true", "kind create cluster"])
+def test_without_user_namespaces_a_machine_gets_no_nodes_unasked(mk8s_on, tmp_path, command):
+    code, said = mk8s_on("confined", *command.split())
+    assert code == 1, said
+    assert "user namespaces are not allowed" in said
+    assert "--runtime native (plain processes)" in said
+    assert not list(tmp_path.rglob("cluster.json"))
+
+
+@pytest.mark.parametrize(
+    ("script", "options"),
+    [(CONTAINER, ""), ("apparmor; touch /run/.containerenv", ""), ("confined", "native")],
+)
+def test_a_container_or_the_users_choice_allows_nodes_without_user_namespaces(mk8s_on, script, options):
+    code, said = mk8s_on(script, "up", "--dry-run", *(["--runtime", options] if options else []))
+    assert code == 0, said
+
+
+@pytest.mark.cluster
+def test_a_cluster_without_nodes_gets_no_plain_one_unasked(mk8s_on):
+    script = 'confined; $become sh -ec \'"$0" -m minik8s.cli up --nodes 0; "$0" -m minik8s.cli up --nodes 1\' "$python"'
+    code, said = mk8s_on(script, "--help")
+    assert code == 1, said
+    assert "--runtime native (plain processes)" in said
 
 
 #: A sudo that runs nothing. It records its arguments, and exits with a given code.

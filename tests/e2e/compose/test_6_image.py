@@ -29,6 +29,19 @@ def test_the_image_alone_is_a_cluster_of_one_node(clone: Composed) -> None:
     clone.shell(f"docker rm --volumes {stop.split()[-1]}")
 
 
+@pytest.mark.parametrize("user", ["0", "1000"])
+def test_the_readmes_first_command_shows_its_page_in_an_unprivileged_container(clone: Composed, user: str) -> None:
+    script = (
+        "mkdir /tmp/www; echo mine >/tmp/www/index.html; mk8s up -f examples/01-hello.yaml; "
+        "curl -sS http://127.0.0.1:30080/; cat /tmp/www/index.html"
+    )
+    options = [f"--user={user}", "--env=MK8S_HOME=/tmp/mk8s", f"--volume={ROOT}/examples:/examples:ro"]
+    shown = clone.run("docker", "run", "--rm", *options, IMAGE, "sh", "-ec", f"exec 2>&1; {script}")
+    assert "containers are plain processes" in shown
+    assert "service hello answers at http://127.0.0.1:30080/" in shown
+    assert re.search(r"<h1>Hello from hello-.*\nmine$", shown.strip()), shown
+
+
 def test_the_course_keeps_the_learners_files_on_the_host(clone: Composed, tmp_path) -> None:
     start = 'docker run -d --privileged --name course -v "$HOME/mk8s-course:/root/mk8s-course" mk8s.local/minik8s'
     clone.shell(f"HOME={tmp_path}; mkdir -p ~/mk8s-course; {start}")
