@@ -65,7 +65,7 @@ def preflight(startup: Startup) -> None:
 
 
 def _host(startup: Startup) -> hostchecks.Host:
-    accept_less = startup.stored is not None or startup.options.runtime is not None
+    accept_less = bool(startup.stored and startup.stored.node_names) or startup.options.runtime is not None
     return hostchecks.Host(startup.spec, startup.netns_error, accept_less, startup.home)
 
 
