@@ -274,13 +274,15 @@ class Client:
         read_timeout: float | None = None,
     ) -> AsyncIterator[WatchEvent[Any]]:
         """Yield the events of a watch until the server ends the stream."""
+        import orjson  # it shares the keys of all events, which keeps an informer's cache small
+
         tail = b""
         async for chunk in self.stream(path, params=params, headers=headers, read_timeout=read_timeout):
             *lines, tail = (tail + chunk).split(b"\n")
             for line in lines:
                 if not line:
                     continue
-                event = jsontext.loads(line)
+                event = orjson.loads(line)
                 if event["type"] == "ERROR":
                     raise ApiError(event["object"].get("code") or 500, event["object"])
                 if "traceparent" not in event:
