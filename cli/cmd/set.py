@@ -23,6 +23,8 @@ from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.recorder import recorded
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
+from minik8s.componentbase.formats import reader
+from minik8s.componentbase.formats.reader.source import check_line_ends
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
@@ -226,8 +228,19 @@ def _env_lines(text: str) -> list[str]:
     """Return the assignments of one ``--env``. ``-`` reads them from standard input, without comments."""
     if text != "-":
         return [text]
-    lines = [line.partition("#")[0] for line in sys.stdin.read().splitlines()]
-    return [line for line in lines if "=" in line]
+    content = reader.decode(reader.read_stream(sys.stdin.buffer, "STDIN"), "STDIN")
+    check_line_ends(content, "STDIN")
+    assignments = []
+    for number, line in enumerate(content.split("\n"), 1):
+        assignment, mark, _ = line.removesuffix("\r").partition("#")
+        if not assignment.strip():
+            continue
+        if "=" not in assignment:
+            raise CliError(f"STDIN: line {number}: expected NAME=VALUE")
+        if mark and not assignment[-1].isspace():
+            raise CliError(f"STDIN: line {number}: the value would be cut at #; give this variable as an argument")
+        assignments.append(assignment)
+    return assignments
 
 
 async def _list_env(session: Session, options: SetEnvOptions, item: Info) -> None:

@@ -19,6 +19,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.kustomize.filenames import NAMES
 from minik8s.cli.util.errors import CliError, write_error
 from minik8s.cli.util.session import Session
+from minik8s.componentbase.formats import reader
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import KustomizeOptions
@@ -73,7 +74,7 @@ async def kustomize(session: Session, options: KustomizeOptions) -> int:
 
     _check_exists(folder)
     if program := external.find():
-        text = program.output(folder).decode(errors="replace")
+        text = reader.decode(program.output(folder), folder)
     else:
         from minik8s.cli.kustomize import builder
 

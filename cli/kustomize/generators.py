@@ -56,7 +56,10 @@ def _pairs(entry: Spec, read: Callable[[str], bytes]) -> Iterator[tuple[str, byt
         data = read(path)
         if any(len(line) >= _MAX_ENV_LINE for line in data.split(b"\n")):
             raise BuildError(f"{path}: kustomize cannot read a line of 64 KiB or more from an env file; use 'files'")
-        yield from ((name, value.encode()) for _, name, value in reader.env_file(data, path, {}) if name)
+        for line, name, value in reader.env_file(data, path, {}):
+            if not name:
+                raise BuildError(f"{path}: line {line}: the value has no name; write NAME=value")
+            yield name, value.encode()
     for literal in entry["literals"]:
         key, equals, value = literal.partition("=")
         if not key or not equals:

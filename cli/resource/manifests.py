@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import OptionalFlags
-from minik8s.cli.util.errors import CliError, print_error
+from minik8s.cli.util.errors import CliError
 from minik8s.componentbase.formats import reader
 from minik8s.componentbase.formats.reader.source import check_size
 from minik8s.componentbase.formats.shapes import mismatch
@@ -93,7 +93,7 @@ def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
 def parse(text: bytes, source: str) -> Iterator[Object]:
     """Parse a file's objects, with Lists flattened. Raises CliError with the file, the line and the cause."""
     try:
-        documents = reader.manifest_stream(text, source, warn=lambda warning: print_error(f"Warning: {warning}"))
+        documents = reader.manifest_stream(text, source)
     except reader.ReadError as error:
         is_yaml_error = error.line and not isinstance(error, reader.InvalidJSON)
         stage = "error converting YAML to JSON: yaml: " if is_yaml_error else ""
@@ -130,6 +130,9 @@ def missing_type(manifest: Object) -> str:
 def _check(manifest: Object, document: Document, source: str, *path: str | int) -> None:
     if problem := mismatch(manifest, _HEAD, path):
         raise CliError(f'unable to decode "{source}": line {document.line_of(*problem.path)}: {problem}')
+    if "items" in manifest and not (manifest.get("kind") or "List").endswith("List"):
+        cause = f"only the items of this {manifest['kind']} would be read, because an object with items is a list"
+        raise CliError(f'unable to decode "{source}": line {document.line_of(*path, "items")}: {cause}; use kind: List')
     if path and "items" in manifest:
         raise CliError(f'unable to decode "{source}": line {document.line_of(*path)}: a list cannot hold another list')
 

@@ -5,25 +5,32 @@ import shlex
 import tempfile
 from pathlib import Path
 
-from minik8s.cli.util.errors import CliError, print_error
+from minik8s.cli.util.errors import CliError
 from minik8s.componentbase.formats import reader
+from minik8s.componentbase.formats.reader.source import check_line_ends
 from minik8s.componentbase.host import programs
 
 
 def launch_editor(text: str, *, windows: bool = False, environment: dict[str, str] | None = None) -> str:
-    """Open the text in the user's editor and return the saved result."""
+    """Open the text in the user's editor and return the saved result. A file that cannot be read is left in place."""
     text = text.replace("\n", "\r\n") if windows else text
     editor = os.environ.get("KUBE_EDITOR") or os.environ.get("EDITOR") or "vi"
     path = Path(save_temporary(text))
+    is_kept = False
     try:
         if programs.run_attached([*shlex.split(editor), path], env=environment).code:
             raise CliError(f'there was a problem with the editor "{editor}"')
-        edited = reader.decode(path.read_bytes(), "the edited file", lambda warning: print_error(f"Warning: {warning}"))
-        return edited.replace("\r\n", "\n").replace("\r", "\n")
+        edited = reader.decode(path.read_bytes(), "the edited file")
+        check_line_ends(edited, "the edited file")
+        return edited.replace("\r\n", "\n")
     except FileNotFoundError:
         raise CliError(f'unable to launch the editor "{editor}"') from None
+    except reader.ReadError as error:
+        is_kept = True
+        raise CliError(f'{error}\nA copy of your changes has been stored to "{path}"') from None
     finally:
-        path.unlink(missing_ok=True)
+        if not is_kept:
+            path.unlink(missing_ok=True)
 
 
 def save_temporary(text: str) -> str:

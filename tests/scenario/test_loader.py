@@ -46,7 +46,7 @@ def test_durations_become_seconds_and_numbers_need_no_quotes(tmp_path):
         ("- create: {name: a, behavior: {start: 1s}}", "unknown annotation hollow.minik8s.io/start"),
         ("- create: {name: a, kind: Job}\n- scale: {name: a, replicas: 1}", "cannot scale a, which is a Job"),
         ("- createObjects: {objects: [{kind: Pod}]}", "needs apiVersion, kind and metadata.name"),
-        ("name: again", "s.yaml:5: duplicate key name"),
+        ("name: again", "s.yaml: line 5: duplicate key 'name'"),
         ("---\nkind: Pod", "a second document"),
         ("- [", "s.yaml"),
     ],

@@ -14,7 +14,7 @@ LIMITS = reader.Limits(nodes=786_432, aliased_nodes=250_000, aliased_characters=
 def parse_yaml(body: bytes) -> tuple[Any, list[str]]:
     """Return the first YAML document, and upstream's message for any duplicate keys. Raises DecodeError."""
     try:
-        document = reader.document(body, "", limits=LIMITS)
+        document = reader.request_body(body, LIMITS)
     except reader.ReadError as error:
         raise _conversion_error(error.detail) from None
     if too_many(document.value):

@@ -9,9 +9,10 @@ from typing import Any, NamedTuple
 
 from yaml import AliasEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
 
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.formats.reader.events import Events
-from minik8s.componentbase.formats.reader.scalars import TAG, Dialect, json_key, json_number, resolve_tagged
-from minik8s.componentbase.formats.reader.source import MAX_DEPTH, TOO_DEEP, Limits
+from minik8s.componentbase.formats.reader.scalars import TAG, Dialect, check_tag, json_key, json_number, resolve_tagged
+from minik8s.componentbase.formats.reader.source import MAX_DEPTH, TOO_DEEP, Limits, ReadError
 from minik8s.componentbase.preemption import checkpoint
 
 #: go-yaml lets 99% of a document's nodes come from aliases up to the first size, and 10% from the second on.
@@ -37,10 +38,13 @@ class _Anchor(NamedTuple):
 
 class Builder:
     """Builds Python values from the YAML parser events of one input. The size limits apply to the sum of all its
-    documents.
+    documents. With ``lossy``, it drops unknown tags and invalid bytes as go-yaml does; otherwise they are errors.
     """
 
-    def __init__(self, dialect: Dialect, limits: Limits) -> None:
+    def __init__(self, dialect: Dialect, limits: Limits, *, lossy: bool) -> None:
+        self._lossy = lossy
+        #: An error for the first value that was written out, and then replaced by another one for the same key.
+        self.lost_value: ReadError | None = None
         self._dialect = dialect
         self._limits = limits
         #: The nodes that are written out, and the characters of all scalars with aliases expanded.
@@ -97,6 +101,8 @@ class Builder:
             raise self._events.error(event, "did not find expected ',' or ']': quote a value with '?' inside [] or {}")
         if event.tag:
             try:
+                if not self._lossy:
+                    check_tag(event.tag, value)
                 value = resolve_tagged(event.tag, value)
             except ValueError as error:
                 raise self._events.error(event, str(error)) from None
@@ -156,13 +162,22 @@ class Builder:
             elif key == "<<" and _is_merge(event):
                 self._merge(mapping, merged, depth)
                 continue
+            is_repeated = key in mapping and key not in merged
             if key in mapping:
                 self._duplicates.append((self._events.line(event), key, key in merged))
                 merged.discard(key)
             if type(key) is str:
                 key = self._keys.setdefault(key, key)
-            mapping[key] = self._value(self._next(), depth)
+            value = self._value(self._next(), depth)
+            if is_repeated:
+                remedy = "remove one, or add a --- line between two objects"
+                self._note_loss(event, mapping[key], value, f"duplicate key {key!r} with another value; {remedy}")
+            mapping[key] = value
         return mapping
+
+    def _note_loss(self, event: Any, old: Any, new: Any, cause: str) -> None:
+        if not self._lossy and self.lost_value is None and not jsonvalue.equal(old, new):
+            self.lost_value = self._events.error(event, cause)
 
     def _merge(self, mapping: dict[str, Any], merged: set[str], depth: int) -> None:
         """Apply the value of a ``<<`` key to ``mapping``. ``merged`` collects the keys that came by a merge."""
@@ -175,8 +190,12 @@ class Builder:
             for key, item in source.items():
                 if key in mapping:
                     self._duplicates.append((self._events.line(event), key, True))
-                    if key not in merged and not self._dialect.merge_overrides:
-                        continue
+                    if key not in merged:
+                        if not self._dialect.merge_overrides:
+                            continue
+                        self._note_loss(
+                            event, mapping[key], item, f"<< would override {key!r} above it; write << first"
+                        )
                 mapping[key] = item
                 merged.add(key)
 

@@ -4,7 +4,7 @@ import codecs
 import os
 from collections.abc import Mapping
 
-from minik8s.componentbase.formats.reader.source import ReadError, check_size, decode
+from minik8s.componentbase.formats.reader.source import ReadError, check_line_ends, check_size, decode
 
 #: The characters for which Go's ``unicode.IsSpace`` is true.
 _SPACES = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
@@ -17,10 +17,10 @@ def env_file(data: bytes, source: str, environment: Mapping[str, str] = os.envir
     check_size(len(data), source)
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         raise ReadError(source, 1, "an env file cannot be UTF-16; save it as UTF-8")
-    if b"\n" not in data and b"\r" in data.rstrip():  # kubectl would take the whole file for one value
-        raise ReadError(source, 1, "lines end with CR alone; save the file with LF or CRLF")
+    content = decode(data, source)
+    check_line_ends(content, source)
     entries = []
-    for number, line in enumerate(decode(data, source).split("\n"), 1):
+    for number, line in enumerate(content.split("\n"), 1):
         text = line.removesuffix("\r").lstrip(_SPACES)
         if text and not text.startswith("#"):
             name, equals, value = text.partition("=")

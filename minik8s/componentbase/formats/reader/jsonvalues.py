@@ -4,6 +4,7 @@ import json
 import re
 from typing import Any
 
+from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.formats.reader.scalars import json_number
 from minik8s.componentbase.formats.reader.source import MAX_DEPTH, TOO_DEEP, ReadError
 
@@ -34,13 +35,23 @@ def _integer(text: str) -> int | float:
     return _float(text)
 
 
-_DECODER = json.JSONDecoder(parse_float=_float, parse_int=_integer, parse_constant=_constant)
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    fields = dict(pairs)
+    if len(fields) < len(pairs):
+        for key, value in pairs:
+            if not jsonvalue.equal(value, fields[key]):
+                raise ValueError(f"duplicate key {key!r} with another value; remove one")
+    return fields
+
+
+_DECODER = json.JSONDecoder(parse_float=_float, parse_int=_integer, parse_constant=_constant, object_pairs_hook=_object)
 
 
 def value_at(text: str, start: int, source: str, line: int) -> tuple[Any, int]:
     """Parse the JSON value at index ``start`` (on ``line``) and return it with its end index.
 
-    Raises JSONDecodeError if the text is not JSON (it may be YAML), and ReadError for JSON that exceeds a limit.
+    Raises JSONDecodeError if the text is not JSON (it may be YAML), and ReadError for JSON that exceeds a limit, or
+    of which Go would lose a part.
     """
     try:
         value, end = _DECODER.raw_decode(text, start)
@@ -56,8 +67,8 @@ def value_at(text: str, start: int, source: str, line: int) -> tuple[Any, int]:
     if brackets > MAX_DEPTH and _too_deep(value):
         raise ReadError(source, line, TOO_DEEP)
     may_have_surrogates = text.find("\\ud", start, end) >= 0 or text.find("\\uD", start, end) >= 0
-    if may_have_surrogates:  # Go replaces unpaired ones
-        value = json.loads(re.sub("[\ud800-\udfff]", "\ufffd", json.dumps(value, ensure_ascii=False)))
+    if may_have_surrogates and (half := re.search("[\ud800-\udfff]", json.dumps(value, ensure_ascii=False))):
+        raise ReadError(source, line, f"\\u{ord(half[0]):04x} is half a surrogate pair; write the whole character")
     return value, end
 
 

@@ -132,6 +132,15 @@ def resolve_tagged(tag: str, text: str) -> Any:
     return value
 
 
+def check_tag(tag: str, text: str) -> None:
+    """Raise ValueError if :func:`resolve_tagged` would lose a part of this scalar."""
+    if tag == f"{TAG}binary":
+        if resolve_tagged(tag, text).encode() != base64.b64decode(text):
+            raise ValueError("the !!binary value is not UTF-8 text; put its base64 into a Secret's data or binaryData")
+    elif tag not in ("!", f"{TAG}str", f"{TAG}null") and not (tag.startswith(TAG) and text):
+        raise ValueError(f"unknown tag {tag.replace(TAG, '!!')[:40]}; remove it, or put the value in quotes")
+
+
 def json_number(number: float) -> int | float:
     """Normalize a float as a round trip through Go's JSON would: ``1.0`` and ``1e3`` become integers."""
     if not math.isfinite(number):

@@ -4,7 +4,7 @@ package raise.
 
 import codecs
 import os
-from collections.abc import Callable
+import re
 from typing import IO, NamedTuple
 
 MAX_BYTES = 64 << 20
@@ -16,8 +16,6 @@ _ENTRY_MARKS = (",", "[", "{", "- ", ": ", "? ", "-\n", ":\n", "?\n")
 MAX_ENTRIES = 3_000_000
 MAX_DOCUMENTS = 100_000
 _CHUNK_BYTES = 1 << 16
-
-Warn = Callable[[str], None]
 
 
 class Limits(NamedTuple):
@@ -93,27 +91,27 @@ def check_documents(count: int, source: str) -> None:
         raise ReadError(source, 0, f"more than the limit of {MAX_DOCUMENTS:,} documents; split it into several files")
 
 
-def decode(data: bytes | str, source: str, warn: Warn | None = None) -> str:
-    """Decode UTF-8, or UTF-16 with a byte order mark, and drop the mark.
-
-    Invalid bytes are an error. With ``warn`` they become U+FFFD, as in ``kubectl -f``, and a warning names the first.
-    """
+def decode(data: bytes | str, source: str) -> str:
+    """Decode UTF-8, or UTF-16 with a byte order mark, and drop the mark. Raises ReadError for invalid bytes."""
     check_size(len(data), source)
     if isinstance(data, str):
         data = data.encode(errors="surrogatepass")
     if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
         raise ReadError(source, 1, "the file is encoded as UTF-32; save it as UTF-8")
     encoding = "UTF-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "UTF-8"
-    has_alternating_nuls = data[:4].count(0) == 2 and data[0] != data[1]
-    if encoding == "UTF-8" and has_alternating_nuls:
-        raise ReadError(source, 1, "the file looks like UTF-16 without a byte order mark; save it as UTF-8")
     try:
-        text = data.decode(encoding)
+        return data.decode(encoding).removeprefix("\ufeff")
     except UnicodeDecodeError as error:
-        line = data[: error.start].decode(encoding, "replace").count("\n") + 1
-        invalid = f"byte 0x{data[error.start]:02x} is not valid {encoding}"
-        if warn is None:
-            raise ReadError(source, line, f"{invalid}; save the file as UTF-8") from None
-        warn(f"{source}: line {line}: {invalid} and is read as U+FFFD; save the file as UTF-8")
-        text = data.decode(encoding, "replace")
-    return text.removeprefix("\ufeff")
+        line = data[: error.start].decode(encoding).count("\n") + 1
+        cause = f"byte 0x{data[error.start]:02x} is not valid {encoding}; save the file as UTF-8"
+        raise ReadError(source, line, cause) from None
+
+
+def check_line_ends(text: str, source: str) -> None:
+    """Raise ReadError for a CR without LF, which some readers take for a line end and others for text.
+
+    The last character may be one: a shell's ``$(...)`` leaves that of a CRLF file.
+    """
+    if alone := re.search(r"\r(?!\n|\Z)", text):
+        line = text.count("\n", 0, alone.start()) + 1
+        raise ReadError(source, line, "a line ends with CR alone; save the file with LF or CRLF")

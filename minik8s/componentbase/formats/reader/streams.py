@@ -1,5 +1,7 @@
 """Parses YAML or JSON text into documents: a single one, a standard YAML stream, or a stream of manifests as kubectl
 reads it (upstream's ``YAMLOrJSONDecoder``).
+
+Where kubectl would silently alter or drop a part of the text, that is an error. Only :func:`request_body` does as it.
 """
 
 import os
@@ -14,9 +16,9 @@ from minik8s.componentbase.formats.reader.source import (
     InvalidJSON,
     Limits,
     ReadError,
-    Warn,
     check_documents,
     check_entries,
+    check_line_ends,
     decode,
     read_bytes,
 )
@@ -52,12 +54,12 @@ class Document(NamedTuple):
 
 
 def load_file(path: str | os.PathLike[str], dialect: Dialect = KUBECTL) -> Any:
-    """Read a file and return the value of its first document; None if it is empty."""
+    """Read a file and return the value of its only document; None if it is empty."""
     return load(read_bytes(path), os.fspath(path), dialect)
 
 
 def load(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> Any:
-    """Parse YAML or JSON and return the first document's value, or None. ``source`` names the input in errors."""
+    """Parse YAML or JSON and return the only document's value, or None. ``source`` names the input in errors."""
     text = _text(data, source)
     stripped = text.strip()
     if stripped.startswith(("{", "[")):
@@ -67,12 +69,17 @@ def load(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> Any:
                 return value
         except JSONDecodeError:
             pass
-    return _first(text, source, dialect, _FILE_LIMITS).value
+    return _only(_parse([(text, 1)], source, dialect, _FILE_LIMITS)).value
 
 
 def document(data: bytes | str, source: str, dialect: Dialect = KUBECTL, limits: Limits = _FILE_LIMITS) -> Document:
-    """Parse the first document, keeping its duplicate keys and line numbers. JSON is parsed as YAML too."""
-    return _first(_text(data, source), source, dialect, limits)
+    """Parse the only document, with its line numbers. The caller checks its ``duplicates``. JSON is parsed as YAML."""
+    return _only(_parse([(_text(data, source), 1)], source, dialect, limits, allows_duplicates=True))
+
+
+def request_body(data: bytes, limits: Limits) -> Document:
+    """Parse the first document as upstream's API server and kubelet do: they ignore the rest, and unknown tags."""
+    return _only(_parse([(_text(data, "", lossy=True), 1)], "", KUBECTL, limits, lossy=True))
 
 
 def documents(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> list[Document]:
@@ -80,15 +87,11 @@ def documents(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> lis
     return _parse([(_text(data, source), 1)], source, dialect, _FILE_LIMITS, every=True)
 
 
-def manifest_stream(
-    data: bytes | str, source: str, dialect: Dialect = KUBECTL, warn: Warn | None = None
-) -> list[Document]:
+def manifest_stream(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> list[Document]:
     """Return the non-empty documents that ``kubectl -f`` would find: concatenated JSON values, or YAML split at ``---``
     lines.
-
-    ``warn`` is called for whatever kubectl silently replaces or skips. Without it, invalid UTF-8 is an error.
     """
-    text = _text(data, source, warn)
+    text = _text(data, source)
     parsed: list[Document] = []
     position = 0
     line = 1
@@ -109,7 +112,7 @@ def manifest_stream(
             if len(parsed) > 1:  # only a stream's first two documents may turn out to be YAML
                 raise json_error from None
     try:
-        return parsed + _parse(_split(text[position:], source, line), source, dialect, _FILE_LIMITS, warn=warn)
+        return parsed + _parse(_split(text[position:], source, line), source, dialect, _FILE_LIMITS)
     except ReadError:
         is_meant_as_json = re.match(r'\s*\{\s*"', text[position:]) and "\n---" not in text
         if json_error and is_meant_as_json:
@@ -117,16 +120,18 @@ def manifest_stream(
         raise
 
 
-def _text(data: bytes | str, source: str, warn: Warn | None = None) -> str:
-    text = decode(data, source, warn).replace("\r\n", "\n")
+def _text(data: bytes | str, source: str, *, lossy: bool = False) -> str:
+    text = decode(data, source)
+    if not lossy:
+        check_line_ends(text, source)
+    text = text.replace("\r\n", "\n")
     check_entries(text, source)
     check_documents(text.count("\n---"), source)
     checkpoint()
     return text
 
 
-def _first(text: str, source: str, dialect: Dialect, limits: Limits) -> Document:
-    parsed = _parse([(text, 1)], source, dialect, limits)
+def _only(parsed: list[Document]) -> Document:
     return parsed[0] if parsed else Document(None)
 
 
@@ -156,25 +161,30 @@ def _parse(
     limits: Limits,
     *,
     every: bool = False,
-    warn: Warn | None = None,
+    allows_duplicates: bool = False,
+    lossy: bool = False,
 ) -> list[Document]:
-    """Parse YAML texts, given as ``(text, first line number)`` pairs, and return their documents. Only the first
-    document of each text is parsed, unless ``every`` is set.
+    """Parse YAML texts, given as ``(text, first line number)`` pairs, and return their documents. Each text must
+    hold at most one, unless ``every`` is set.
     """
     import yaml
 
     from minik8s.componentbase.formats.reader.builder import Builder, unshared
     from minik8s.componentbase.formats.reader.events import Events
 
-    builder = Builder(dialect, limits)
+    builder = Builder(dialect, limits, lossy=lossy)
     parsed = []
     for part, line in parts:
         text = part.removeprefix("\ufeff")
+        if not lossy:
+            _check_no_next_line(text, source, line)
         events = Events(text, source, line)
         try:
             events.next()
             while type(start := events.next()) is yaml.DocumentStartEvent:
                 value, duplicates = builder.build(events)
+                if builder.lost_value and not allows_duplicates:
+                    raise builder.lost_value
                 if value is not None and every:
                     mark = start.start_mark
                     assert mark is not None, "the parser marks every event"
@@ -183,8 +193,8 @@ def _parse(
                 elif value is not None:
                     parsed.append(Document(value, line, text, duplicates))
                 if not every:
-                    if warn:
-                        _warn_of_ignored_content(events, warn)
+                    if not lossy:
+                        _check_rest_is_empty(events)
                     break
         except yaml.YAMLError as error:
             raise events.syntax_error(error) from None
@@ -193,22 +203,23 @@ def _parse(
     return parsed
 
 
-def _line_after_document(events: "Events") -> int:
-    """Return the line on which content continues after the document just read, or 0."""
+def _check_no_next_line(text: str, source: str, line: int) -> None:
+    """Raise ReadError for the character NEL, which YAML would turn into a line feed or a space."""
+    if (index := text.find("\x85")) >= 0:
+        cause = 'YAML reads U+0085 as a line end; remove it, or write "\\N" in double quotes'
+        raise ReadError(source, line + text.count("\n", 0, index), cause)
+
+
+def _check_rest_is_empty(events: "Events") -> None:
+    """Raise ReadError unless only comments and empty documents follow the document that was just read."""
     import yaml
 
     try:
-        event = events.next()
+        while type(event := events.next()) is not yaml.StreamEndEvent:
+            if isinstance(event, yaml.NodeEvent) and getattr(event, "value", None) != "":
+                raise events.error(
+                    event, "a second YAML document, which would be ignored; merge the two, or remove one"
+                )
     except yaml.YAMLError as error:
-        return events.syntax_error(error).line
-    return events.line(event) if type(event) is yaml.DocumentStartEvent else 0
-
-
-def _warn_of_ignored_content(events: "Events", warn: Warn) -> None:
-    line = _line_after_document(events)
-    if not line:
-        return
-    remedy = "check the indentation, or add a --- line"
-    if "\r---" in events.text:
-        remedy = "end lines with LF or CRLF, not CR"
-    warn(f"{events.source}: line {line}: the document has ended, and what follows is ignored (as by kubectl); {remedy}")
+        cause = "the document has ended, and what follows would be ignored; check the indentation, or add a --- line"
+        raise ReadError(events.source, events.syntax_error(error).line, cause) from None

@@ -18,6 +18,8 @@ SYNTAX = [
     "\\n", "|", "|-\n   ", ">\n   ", "|+\n   ", "&x ", "*x ", "<<: ", "<<", "!!str ", "!!int ", "!t ", "é", "\r\n", "2001-01-01",
     "\n...\n", "\u2028", "\x85", "\n\n",
 ]  # fmt: skip
+#: The errors for text that kubectl alters or cuts.
+LOSSES = ("unknown tag", "U+0085", "would be ignored", "duplicate key", "would override")
 PLACES = ["%s", "[%s]", "{%s}", "{%s: 1}", "\n  p: &x {a: 1}\n  %s", '"%s"', "\n- %s"]
 
 
@@ -55,7 +57,9 @@ def test_random_yaml_is_read_or_refused_as_by_kubectl(tmp_path: Path) -> None:
     for number, text in enumerate(texts):
         try:
             ours = as_floats(reader.manifest_stream(text, "f")[0].value["v"])
-        except reader.ReadError:
+        except reader.ReadError as error:
+            if any(cause in error.cause for cause in LOSSES):
+                continue
             ours = None
         assert ours == theirs.get(f"n{number}"), text
 

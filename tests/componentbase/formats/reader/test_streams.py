@@ -9,9 +9,8 @@ from minik8s.componentbase.formats import reader
 from minik8s.componentbase.formats.reader import source
 
 
-def values(data: bytes | str, warnings: list[str] | None = None) -> list[object]:
-    warn = None if warnings is None else warnings.append
-    return [document.value for document in reader.manifest_stream(data, "f.yaml", warn=warn)]
+def values(data: bytes | str) -> list[object]:
+    return [document.value for document in reader.manifest_stream(data, "f.yaml")]
 
 
 @pytest.mark.parametrize(
@@ -21,10 +20,11 @@ def values(data: bytes | str, warnings: list[str] | None = None) -> list[object]
         ("[1234e567, 1e3, 1.0, .5, 1e21, 0755, 08, 0o17, 0X1f, 1_000]", ["1234e567", 1000, 1, 0.5, 1e21, 493, 8, 15, 31, 1000]),
         ("[12:30, 2024-13-45, 2024-01-01, =, <<, _1, 1.2.3]", ["12:30", "2024-13-45", "2024-01-01", "=", "<<", "_1", "1.2.3"]),
         ("[99999999999999999999999, 0x1ffffffffffffffff]", [1e23, "0x1ffffffffffffffff"]),
-        ("[!!str 1, !!int '1', !vault 1, ! 1, !!binary aGk=, !!set {a}]", ["1", 1, "1", "1", "hi", {"a": None}]),
+        ("[!!str 1, !!int '1', ! 1, !!binary aGk=, !!set {a}]", ["1", 1, "1", "hi", {"a": None}]),
         ("{y: 1, 0x10: 2, 1.10: 3, 1e6: 4, 1.23456789: 5}", {"true": 1, "16": 2, "1.1": 3, "1e+06": 4, "1.2345679": 5}),
         ("[&a 1, &a 2, *a]", [1, 2, 2]),
-        ("{a: 1, <<: {a: 2, b: 2}, b: 3}", {"a": 2, "b": 3}),
+        ("{a: 2, <<: {a: 2, b: 2}, b: 3}", {"a": 2, "b": 3}),
+        ("{a: [1], a: [1]}", {"a": [1]}),
         ("{<<: [{a: 1}, {a: 2, b: 2}], '<<': 3}", {"a": 1, "b": 2, "<<": 3}),
         (r"""[a:, b:, "it\'s", 'c:\', \/, {"k":[1]}]""", ["a:", "b:", "it's", "c:\\", "\\/", {"k": [1]}]),
         ("|\n  no final newline", "no final newline\n"),
@@ -65,7 +65,7 @@ def test_errors_name_the_file_its_line_and_the_cause(text: str, cause: str) -> N
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ('{"a":1}{"a":2.0} null\n{"a":"\\ud83d\\ude00\\ud83d\\/"}', [{"a": 1}, {"a": 2}, {"a": "😀\ufffd/"}]),
+        ('{"a":1}{"a":2.0} null\n{"a":"\\ud83d\\ude00\\/"}', [{"a": 1}, {"a": 2}, {"a": "😀/"}]),
         ('{"a":1}\n---\n{"a":NaN}', [{"a": 1}, {"a": "NaN"}]),
         ("{a: y}", [{"a": True}]),
         ("---\n# only a comment\n---\na: 1\n---# next\na: 2\n---", [{"a": 1}, {"a": 2}]),
@@ -91,25 +91,52 @@ def test_boms_utf16_and_crlf_are_decoded(text: str, newline: str, encoding: str)
 
 @pytest.mark.parametrize(
     ("encoding", "cause"),
-    [("latin-1", "line 2: byte 0xeb is not valid UTF-8"), ("utf-32", "UTF-32"), ("utf-16-le", "without a byte order")],
+    [("latin-1", "line 2: byte 0xeb is not valid UTF-8"), ("utf-32", "UTF-32")],
 )
 def test_unsupported_encoding_is_named_in_the_error(encoding: str, cause: str) -> None:
     with pytest.raises(reader.ReadError, match=cause):
         reader.load("a: 1\nb: Zoë\n".encode(encoding), "f")
 
 
+@pytest.mark.parametrize("read", [reader.manifest_stream, reader.documents, reader.load])
 @pytest.mark.parametrize(
-    ("data", "expected", "warning"),
+    ("data", "cause"),
     [
-        (b"a: 1\nb: Zo\xeb\n", {"a": 1, "b": "Zo\ufffd"}, "line 2: byte 0xeb"),
-        (b"  a: 1\nb: 2\n", {"a": 1}, "line 2: the document has ended"),
-        (b"a: 1\r---\rb: 2\r", {"a": 1}, "not CR"),
+        (b"a: 1\nb: Zo\xeb\n", "line 2: byte 0xeb"),
+        ("a: 1\n".encode("utf-16-le"), "line 1: control characters"),
+        (b"  a: 1\nb: 2\n", "line 2: "),
+        (b"a: 1\r---\rb: 2\r", "line 1: a line ends with CR alone"),
+        (b"a: |\n  b\r\r\n  c\n", "line 2: a line ends with CR alone"),
+        ('a: 1\nb: "c\x85d"\n'.encode(), "line 2: YAML reads U[+]0085"),
+        (b"kind: A\nkind: B\n", "line 2: duplicate key 'kind'"),
+        (b"a: 1\na: true\n", "line 2: duplicate key 'a'"),
+        (b'{"a": 1, "a": 2}', "line 1: duplicate key 'a'"),
+        (b"a: 1\n<<: {a: 2}\n", "line 2: << would override 'a'"),
+        (b"password: !secret\n", "line 1: unknown tag !secret"),
+        (b"password: !!secret\n", "line 1: unknown tag !!secret"),
+        (b"a: !!binary /w==\n", "line 1: the !!binary value is not UTF-8"),
+        (b'{"a": "\\ud83d"}', "line 1: "),
     ],
 )
-def test_input_that_kubectl_silently_drops_gets_a_warning(data: bytes, expected: object, warning: str) -> None:
-    warnings: list[str] = []
-    assert values(data, warnings) == [expected]
-    assert [warning in text for text in warnings] == [True]
+def test_text_that_would_be_altered_or_cut_is_refused(read, data: bytes, cause: str) -> None:
+    with pytest.raises(reader.ReadError, match=cause):
+        read(data, "f")
+
+
+@pytest.mark.parametrize("text", ["a: 1\n---\nb: 2", "a: 1\n---\n[", '{"a": 1}\n{"b": 2}', "---\n---\na: 1"])
+@pytest.mark.parametrize("read", [reader.load, reader.document])
+def test_a_file_of_one_document_may_have_no_second(read, text: str) -> None:
+    with pytest.raises(reader.ReadError, match="would be ignored"):
+        read(text, "f")
+
+
+@pytest.mark.parametrize("text", ["---\na: 1\n---\n# b: 2\n---\n", "a: 1\n...\n", "a: 1\r"])
+def test_what_loses_nothing_may_follow_a_document(text: str) -> None:
+    assert reader.load(text, "f") == {"a": 1}
+
+
+def test_a_request_body_is_read_as_by_upstream() -> None:
+    assert reader.request_body(b"a: 1\ra: !t x\n---\nb: 2", reader.Limits()).value == {"a": "x"}
 
 
 def test_yaml_aliases_are_expanded_to_independent_copies() -> None:
@@ -160,6 +187,6 @@ def test_env_files_keep_values_as_written() -> None:
     expected = [(1, "A", "one "), (4, "B", '"x=y"\x0c#z'), (5, "FROM_SHELL", "hi"), (6, "UNSET", "")]
     assert reader.env_file(data, "f", {"FROM_SHELL": "hi"}) == expected
     with pytest.raises(reader.ReadError, match="CR alone"):
-        reader.env_file(b"A=1\rB=2\r", "f")
+        reader.env_file(b"A=1\rB=2\n", "f")
     with pytest.raises(reader.ReadError, match="cannot be UTF-16"):
         reader.env_file("A=1".encode("utf-16"), "f")
