@@ -199,7 +199,8 @@ class Kubelet:
                 "DevicePlugin": self._device_plugins.manager,
             },
         )
-        claims = ClaimVolumes(client, layout, self.csi, host, self.events.event, node=state.get_node)
+        roots = Path(self.options.root_dir).parent if self.options.shares_volumes else None
+        claims = ClaimVolumes(client, layout, self.csi, host, self.events.event, node=state.get_node, node_roots=roots)
         allocatable = status.allocatable(self.machine, self.options.max_pods)
         self.volumes = VolumeManager(
             layout, self.references, tokens, claims, allocatable, root=root, new_certificates=self._new_certificates

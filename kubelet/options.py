@@ -207,6 +207,9 @@ class Options(Connecting, TlsOptions, Logging):
         name="node-capacity",
         read=_capacity,
     )
+    shares_volumes: bool = flag(
+        False, "mount ReadWriteMany volumes of the nodes whose --root-dir lies beside this one's, and offer them ours"
+    )
     node_mounts: list[NodeMount] = flag(
         "", "hostPath mappings from node path to machine path: /data=/home/me/data,...", read=parse_node_mounts
     )

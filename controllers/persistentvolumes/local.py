@@ -4,6 +4,9 @@ The node's kubelet creates and removes the directory, called through the API ser
 /local-volumes/NAME``. The kubelet chooses and returns the path. Both calls are idempotent, so the next sync recovers
 from a crash at any point. Upstream's kubelet has no such calls: for ``--local-volume-nodes``, the provisioner does the
 same itself. A hollow node has no disk, so its volumes have no directory.
+
+The nodes of one machine can mount each other's directories. So a volume for many nodes has a second term in its node
+affinity, which admits them. The first term always names the node that has the directory.
 """
 
 import asyncio
@@ -51,6 +54,17 @@ class LocalProvisioner(BaseController):
         self.events = context.recorder(self.name)
         self.claims.on(self._enqueue_claim, lambda old, new: self._enqueue_claim(new))
         self.volumes.on(self._enqueue_volume, lambda old, new: self._enqueue_volume(new))
+        self.nodes.on(None, self._node_updated, self._enqueue_claims)
+
+    def _node_updated(self, old: v1.Node, new: v1.Node) -> None:
+        if _sharing_label(old) != _sharing_label(new):
+            self._enqueue_claims(new)
+
+    def _enqueue_claims(self, node: v1.Node) -> None:
+        """Try the claims again that this node may have kept from a volume for many nodes."""
+        if hollow.LABEL not in meta.labels(node):
+            for claim in filter(volumes.is_for_many_nodes, self.claims.list()):
+                self._enqueue_claim(claim)
 
     def _enqueue_claim(self, claim: Object) -> None:
         if _needs_provisioning(claim) or volumes.needs_expansion(claim):
@@ -114,7 +128,19 @@ class LocalProvisioner(BaseController):
         node = self.nodes.get(name)
         if node is None:
             raise ApiError(404, {"reason": "NotFound", "message": f'nodes "{name}" not found'})
+        if volumes.is_for_many_nodes(claim) and hollow.LABEL not in meta.labels(node):
+            self._check_shared(node)
         return node
+
+    def _check_shared(self, node: v1.Node) -> None:
+        """Raise CannotProvision unless every real node could mount a directory of ``node``."""
+        reaching = (hollow.LABEL, volumes.SHARES_VOLUMES) if _sharing_label(node) else (hollow.LABEL,)
+        others = [each for each in self.nodes.list() if each is not node and _sharing_label(each) not in reaching]
+        if others:
+            raise CannotProvision(
+                f"ReadWriteMany and ReadOnlyMany need nodes that share one machine's files, and {meta.name(others[0])} "
+                f"cannot mount a directory of {meta.name(node)}: use ReadWriteOnce, or a volume of NFS or a CSI driver"
+            )
 
     async def _reschedule_claim(self, claim: Object) -> None:
         """Remove the selected-node annotation, so that the scheduler replaces a node that is gone or unreachable."""
@@ -170,7 +196,16 @@ class LocalProvisioner(BaseController):
             await remove_finalizer(self.volumes_api, live, FINALIZER)
 
     def _node_of(self, volume: Object) -> v1.Node | None:
-        return next((node for node in self.nodes.list() if volumes.reachable_from(volume, meta.labels(node))), None)
+        """Return the node that has the volume's directory."""
+        required = (volume["spec"].get("nodeAffinity") or {}).get("required")
+        first_term = required and {"nodeSelectorTerms": required["nodeSelectorTerms"][:1]}
+        pinned = {"spec": {"nodeAffinity": {"required": first_term}}}
+        return next((node for node in self.nodes.list() if volumes.reachable_from(pinned, meta.labels(node))), None)
+
+
+def _sharing_label(node: v1.Node) -> str:
+    """Return the label of the nodes that can mount this one's volumes, or nothing if no other can."""
+    return next((label for label in (hollow.LABEL, volumes.SHARES_VOLUMES) if label in meta.labels(node)), "")
 
 
 def _make_directory(path: Path) -> None:
@@ -204,10 +239,12 @@ def validate_volume_path(path: str, name: str) -> str:
 
 
 def volume_for(claim: Object, name: str, storage_class: Object, node: v1.Node, path: str) -> Object:
-    """Build a ``local`` PersistentVolume for the claim, with node affinity to ``node``."""
+    """Build a ``local`` PersistentVolume for the claim, whose directory is on ``node``."""
     policy = storage_class.get("reclaimPolicy") or "Delete"
     host = meta.labels(node).get(_HOSTNAME) or meta.name(node)
-    on_this_node = {"key": _HOSTNAME, "operator": "In", "values": [host]}
+    terms = [{"matchExpressions": [{"key": _HOSTNAME, "operator": "In", "values": [host]}]}]
+    if volumes.is_for_many_nodes(claim) and (label := _sharing_label(node)):
+        terms.append({"matchExpressions": [{"key": label, "operator": "Exists"}]})
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -224,6 +261,6 @@ def volume_for(claim: Object, name: str, storage_class: Object, node: v1.Node, p
             "storageClassName": meta.name(storage_class),
             "volumeMode": "Filesystem",
             "local": {"path": path},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_this_node]}]}},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": terms}},
         },
     }

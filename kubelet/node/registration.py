@@ -8,7 +8,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
 
-from minik8s.apimachinery import podnetworks, v1
+from minik8s.apimachinery import podnetworks, v1, volumes
 from minik8s.apimachinery.meta import ReadOnlyObject, annotations, labels, now_rfc3339
 from minik8s.componentbase import wait
 from minik8s.componentbase.backoff import Backoff
@@ -154,12 +154,13 @@ class NodeRegistration:
 
     async def _initial_node(self) -> v1.Node:
         options = self._options
+        sharing = {volumes.SHARES_VOLUMES: "true"} if options.shares_volumes else {}
         node: v1.Node = {
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {
                 "name": options.node_name,
-                "labels": status.labels(self._machine, options.node_name, options.node_labels),
+                "labels": status.labels(self._machine, options.node_name, sharing | options.node_labels),
                 "annotations": {"volumes.kubernetes.io/controller-managed-attach-detach": "true"},
             },
             "spec": {},

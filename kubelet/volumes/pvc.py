@@ -52,7 +52,8 @@ class ClaimVolumes:
     """Sets up claim-backed volumes.
 
     Each claim of a pod is resolved once, and the result is kept for the pod's lifetime. ``node()`` returns this Node,
-    which a PersistentVolume's node affinity must admit.
+    which a PersistentVolume's node affinity must admit. ``node_roots`` holds the root directories of the nodes that
+    share their volumes with this one.
     """
 
     def __init__(
@@ -64,7 +65,9 @@ class ClaimVolumes:
         record_event: RecordEvent | None = None,
         *,
         node: Callable[[], v1.Node] | None = None,
+        node_roots: Path | None = None,
     ) -> None:
+        self._node_roots = node_roots
         self._node = node
         self._record_event = record_event
         self.host = host or HostPaths()
@@ -150,7 +153,7 @@ class ClaimVolumes:
             return await self._set_up_nfs(pod, meta.name(persistent_volume), source, spec.get("mountOptions") or [])
         is_held = volume["name"] in held_by_sandbox(pod)  # an earlier kubelet has prepared it
         if _is_provisioned_locally(persistent_volume):
-            path = self._local_directory(pod, meta.name(persistent_volume))
+            path = self._local_directory(pod, persistent_volume)
         else:
             node_path = (spec.get("hostPath") or spec.get("local") or {}).get("path", "")
             kind = (spec["hostPath"].get("type") or "") if "hostPath" in spec else "Directory"
@@ -180,13 +183,18 @@ class ClaimVolumes:
             message = f"The requested fsGroup is {group}, but the volume {name} has GID {current}."
             self._record_event(pod, "Warning", "AlreadyMountedVolume", f"{message} The volume may not be shareable.")
 
-    def _local_directory(self, pod: v1.Pod, name: str) -> Path:
+    def _local_directory(self, pod: v1.Pod, volume: Object) -> Path:
         """Return the directory of a provisioned volume. Raises VolumeError if its data is missing.
 
         It is found by name. The path in the PersistentVolume may be that of the cluster from which this one was copied.
         A volume that was deleted with its claim, and that a snapshot of the objects has brought back, starts empty.
         """
+        name = meta.name(volume)
         local = LocalVolumes(self._layout.root)
+        if self._node_roots and volumes.is_for_many_nodes(volume):
+            with on_host():
+                nodes = [LocalVolumes(root.resolve()) for root in self._node_roots.iterdir()]
+                local = next((each for each in nodes if each.path(name).exists() or each.was_deleted(name)), local)
         path = local.path(name)
         if path.exists():
             return path

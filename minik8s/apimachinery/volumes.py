@@ -14,6 +14,8 @@ BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 #: On a claim: the node that the scheduler chose for provisioning.
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
+#: On a node: it can mount the local volumes of every other node that has this label.
+SHARES_VOLUMES = "minik8s.io/shares-volumes"
 #: The provisioner name of classes whose volumes are created manually.
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 WAIT_FOR_CONSUMER = "WaitForFirstConsumer"
@@ -91,6 +93,11 @@ def same_mode(claim: Object, volume: Object) -> bool:
 def same_attributes_class(claim: Object, volume: Object) -> bool:
     field = "volumeAttributesClassName"
     return (claim["spec"].get(field) or "") == (volume["spec"].get(field) or "")
+
+
+def is_for_many_nodes(obj: Object) -> bool:
+    """Report whether a volume or claim has an access mode that lets several nodes mount it."""
+    return not {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(obj["spec"].get("accessModes") or ())
 
 
 def has_access_modes(claim: Object, volume: Object) -> bool:

@@ -35,6 +35,9 @@ RELAYED_LOAD_BALANCERS = Difference(
 LOOPBACK_GATEWAYS = Difference("Gateways", "answer on their addresses", ("compose",), "answer on 127.0.0.1")
 INTERNAL_GATEWAYS = Difference("Gateways", "answer on their addresses", ("rootless",), "answer only inside the cluster")
 OWN_FILES = Difference("`hostPath`", "is a path of the machine", ("kubeadm",), "is in the node's own files")
+UNSHARED_VOLUMES = Difference(
+    "A `ReadWriteMany` claim", "serves all nodes", ("kubeadm",), "stays Pending on several nodes"
+)
 MACHINE_NETWORK = Difference("`hostNetwork`", "is the node's network", ("containerd", "crio"), "is the machine's")
 ABANDONED_EXECS = Difference("An `exec` whose client has left", "is killed", ("containerd",), "may remain, as upstream")
 CUT_ATTACH = Difference(

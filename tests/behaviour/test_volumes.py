@@ -1,7 +1,9 @@
 """Volumes, for which the kubelet and the container runtime must see the same files."""
 
-from tests.behaviour.differences import OWN_FILES
+from tests.behaviour.differences import OWN_FILES, UNSHARED_VOLUMES
 from tests.behaviour.pods import output_of
+from tests.clients.pods import pod
+from tests.waiting import eventually
 
 
 def mount(name, path="", **fields):
@@ -20,6 +22,24 @@ def test_host_path_and_claim_outlive_their_pod(cluster, namespace, differs, tmp_
     file = {"name": "host", "hostPath": {"path": str(folder / "note"), "type": "File"}}  # the kubelet checks the type
     assert output_of(cluster, "reader", "cat /host /claim/note", mounts, volumes=[file, claim]) == ["one", "two"]
     assert (folder / "note").exists() != differs(OWN_FILES)
+
+
+def test_a_read_write_many_claim_serves_pods_on_all_nodes(cluster, namespace, differs):
+    request = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Mi"}}}
+    cluster.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": request})
+    claim = {"name": "claim", "persistentVolumeClaim": {"claimName": "data"}}
+    if differs(UNSHARED_VOLUMES):
+        waiting = pod("waiting", "true")
+        waiting["spec"]["volumes"] = [claim]
+        cluster.apply(waiting)
+        eventually(lambda: "cannot mount a directory of" in cluster.kubectl("describe", "pvc/data"), "the event")
+        return
+    nodes = cluster.kubectl("get", "nodes", "-o", "jsonpath={.items[*].metadata.name}").split()
+    assert len(nodes) > 1
+    for count, node in enumerate(nodes, 1):
+        fields = {"volumes": [claim], "nodeSelector": {"kubernetes.io/hostname": node}}
+        script = f"echo {node} >>/claim/visits; cat /claim/visits"
+        assert output_of(cluster, f"on-{count}", script, (mount("claim"),), **fields) == nodes[:count]
 
 
 def test_secrets_tokens_and_memory_empty_dirs_are_on_tmpfs(cluster, namespace):

@@ -6,7 +6,7 @@ Each process could also be started by hand with its ``Process.command``.
 from minik8s.cluster.planning.parts import API, REST, STORE, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, LOAD_BALANCER, Spec
-from minik8s.cluster.state.variants import Bridged
+from minik8s.cluster.state.variants import Bridged, Joined, Processes
 
 _NODE_PORTS = range(30000, 32768)
 
@@ -255,6 +255,8 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         client_ca_file=home.pki / "ca.crt",
     )
     kubelet_flags += _policy_switch(spec)
+    if isinstance(spec.layout, Processes) and not isinstance(spec.role, Joined):  # one machine's nodes have the label
+        kubelet_flags += flags_of(shares_volumes="true")
     if spec.has_own_cni:
         kubelet_flags += flags_of(disable_default_cni="true")
     has_kernel_rules = spec.has_kernel_rules  # then Services bind no ports

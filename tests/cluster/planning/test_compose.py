@@ -21,7 +21,13 @@ LOCATIONS = re.compile(
 #: Kind of component -> the flags that only one side has, or that differ otherwise.
 DIFFERENCES = {
     "etcd": {"grow-cluster"},  # for the way from small.yml to the full stack
-    "kubelet": {"root-dir", "pod-manifest-path", "pod-max-pids", "network-kubeconfig"},  # it finds the paths itself
+    "kubelet": {
+        "root-dir",
+        "pod-manifest-path",
+        "pod-max-pids",
+        "network-kubeconfig",
+        "shares-volumes",
+    },  # it finds the paths itself
     "cloud": {"cloud-provider", "instances", "leader-elect", "bind-address", "secure-port"},  # it drives the engine
     # For the rest, one side spells out a default.
     "apiserver": {"advertise-port"},

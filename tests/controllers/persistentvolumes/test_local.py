@@ -2,7 +2,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.apimachinery import hollow, meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import Context
 from minik8s.controllers.options import read
@@ -19,6 +19,7 @@ from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.controllers.objects import node
 from tests.controllers.persistentvolumes.making import claim
 
+SHARES = volumes.SHARES_VOLUMES
 CLASS = {"metadata": {"name": "standard"}, "provisioner": PROVISIONER, "reclaimPolicy": "Delete"}
 
 
@@ -117,3 +118,39 @@ async def test_a_released_volume_that_became_retained_keeps_its_directory() -> N
     await loop._clean_up(volume)
     loop._call_kubelet.assert_not_called()
     assert [call[0] for call in loop.volumes_api.method_calls] == ["update"], "only the finalizer goes"
+
+
+def with_label(name: str, label: str) -> Object:
+    made = node(name)
+    made["metadata"]["labels"] = {"kubernetes.io/hostname": name, **({label: "true"} if label else {})}
+    return made
+
+
+@pytest.mark.parametrize("mode", ["ReadWriteMany", "ReadOnlyMany"])
+@pytest.mark.parametrize(
+    ("labels", "reaching"),
+    [
+        ([SHARES, SHARES, SHARES], 3),
+        ([SHARES, SHARES, hollow.LABEL], 2),
+        ([hollow.LABEL, hollow.LABEL], 2),
+        ([""], 1),
+        ([SHARES, SHARES, ""], 0),
+        (["", SHARES], 0),
+        (["", ""], 0),
+    ],
+)
+def test_a_volume_for_many_nodes_serves_all_real_ones_or_is_not_made(mode, labels, reaching) -> None:
+    wanted = claim(storageClassName="standard", accessModes=[mode])
+    wanted["metadata"]["annotations"] = {volumes.SELECTED_NODE: "node-0"}
+    loop = Cluster(wanted).provisioner()
+    loop.nodes._apply("DELETED", node("node-1"))
+    nodes = [with_label(f"node-{number}", label) for number, label in enumerate(labels)]
+    for each in reversed(nodes):
+        loop.nodes._apply("ADDED", each)
+    if not reaching:
+        with pytest.raises(CannotProvision, match=f"node-{len(nodes) - 1} cannot mount a directory of node-0"):
+            loop._node_for(wanted)
+        return
+    made = volume_for(wanted, "pvc-1", CLASS, loop._node_for(wanted), "/kubelet/local-volumes/pvc-1")
+    assert sum(volumes.reachable_from(made, meta.labels(each)) for each in nodes) == reaching
+    assert meta.name(loop._node_of(made)) == "node-0", "only that node may be asked to delete the directory"

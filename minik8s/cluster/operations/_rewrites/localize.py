@@ -176,7 +176,7 @@ def _node_of(volume: dict[str, Any], spec: Spec) -> str:
         return ""
     node = os.path.basename(volume["spec"]["local"]["path"].rpartition("/local-volumes/")[0])
     if node not in spec.node_names and "nodeAffinity" in volume["spec"]:  # the node's directory may be a link
-        [term] = volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"]
+        term = volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"][0]
         node = term["matchExpressions"][0]["values"][0]
     return node if node in spec.node_names else ""
 

@@ -27,7 +27,13 @@ _ONLY_OURS = {
         "network-policies-enforced",
         "refuse-network-policies",
     ),
-    "kubelet": ("cluster-cidr", "disable-default-cni", "network-kubeconfig", "network-policies-enforced"),
+    "kubelet": (
+        "cluster-cidr",
+        "disable-default-cni",
+        "network-kubeconfig",
+        "network-policies-enforced",
+        "shares-volumes",
+    ),
     "proxy": (
         "cluster-dns",
         "cluster-domain",

@@ -51,7 +51,7 @@ def run(options: argparse.Namespace) -> NoReturn:
     os.makedirs(pods, exist_ok=True)
     _run("mount", "--bind", options.pods, pods)
     root_dir = f"--root-dir={pods}/{options.name}"
-    command = [sys.executable, "-m", "minik8s.kubelet", root_dir, *options.flags]
+    command = [sys.executable, "-m", "minik8s.kubelet", root_dir, "--shares-volumes", *options.flags]
     os.execve(sys.executable, command, os.environ | CONTAINERIZED)
 
 
