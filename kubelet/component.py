@@ -37,6 +37,7 @@ from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.events import node_reference
 from minik8s.kubelet.eviction.manager import EvictionManager
+from minik8s.kubelet.freezer.server import FreezeServer
 from minik8s.kubelet.images import loopback_registry
 from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
@@ -423,6 +424,7 @@ class Kubelet:
         dispatcher.follow(self.static)
         await self.registration.update_runtime_status()
         loops = [self.cache.run(), self.evictions.run(self.workers), shutdown_server.run(self.layout.shutdown_socket)]
+        loops.append(FreezeServer(self.runtime, self.cache, self.workers, self.prober, self.layout.root).run())
         loops.append(self._device_plugins.run(self.runtime, self.devices, self.cpus))
         if runtime_name == "native":  # any other has a socket of its own
             loops.append(criserver.serve(self.layout.cri_socket, self.runtime, self.images))

@@ -76,3 +76,10 @@ def pod_uid(owner: Container | PodSandbox) -> str:
 
 def container_name(container: Container) -> str:
     return container.labels.get(CONTAINER_NAME) or container.metadata.name
+
+
+def full_pod_name(container: Container) -> str:
+    """Return ``namespace/name`` of a container's pod, or its own name if it was started with crictl."""
+    if not pod_uid(container):
+        return container.metadata.name
+    return f"{container.labels.get(POD_NAMESPACE)}/{container.labels.get(POD_NAME)}"

@@ -1,6 +1,8 @@
 """The set of pod workers on this node. Upstream: ``pkg/kubelet/pod_workers.go``."""
 
 import asyncio
+import contextlib
+from collections.abc import Callable, Iterator
 
 from minik8s.apimachinery import v1
 from minik8s.kubelet.events import RecordEvent
@@ -17,6 +19,7 @@ class PodWorkers:
         self._workers: dict[str, PodWorker] = {}
         self.uids = self._workers.keys()
         self._is_frozen = False
+        self._hold: Callable[[PodWorker], None] | None = None
 
     def get(self, uid: str) -> PodWorker | None:
         return self._workers.get(uid)
@@ -24,6 +27,8 @@ class PodWorkers:
     def add(self, worker: PodWorker) -> None:
         self._workers[worker.uid] = worker
         worker.record_event = self._record_event
+        if self._hold is not None:
+            self._hold(worker)
         if self._is_frozen:
             worker.stop()
 
@@ -80,6 +85,27 @@ class PodWorkers:
             if meta["namespace"] == namespace and meta["name"] == name and uid in ("", meta["uid"]):
                 return pod
         return None
+
+    @contextlib.contextmanager
+    def held(self, is_selected: Callable[[v1.Pod], bool]) -> Iterator[None]:
+        """Let the selected pods, and such later ones, neither start nor stop containers while the block runs.
+
+        A step that has begun goes on.
+        """
+        released = asyncio.Event()
+
+        def hold(worker: PodWorker) -> None:
+            if is_selected(worker.pod):
+                worker.hold = released
+
+        self._hold = hold
+        for worker in self._workers.values():
+            hold(worker)
+        try:
+            yield
+        finally:
+            self._hold = None
+            released.set()
 
     def stop(self) -> None:
         for worker in self._workers.values():

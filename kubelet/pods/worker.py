@@ -98,6 +98,7 @@ class PodWorker:
         self._max_grace_period = 1 << 31  # seconds
         self.removed = False
         self.record_event: RecordEvent | None = None  # set by PodWorkers
+        self.hold: asyncio.Event | None = None  # set by PodWorkers: no step begins before this event
         self._was_initialized = is_initialized(pod, pod.get("status") or {})
         self._start_failures: dict[str, Failure] = {}
         self._wakeup = asyncio.Event()
@@ -196,6 +197,8 @@ class PodWorker:
     async def _run(self) -> None:
         while self.stage is not Stage.GONE:
             await self._wakeup.wait()
+            if self.hold is not None:
+                await self.hold.wait()
             self._wakeup.clear()
             if self._timer is not None:
                 self._timer.cancel()

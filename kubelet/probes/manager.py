@@ -216,6 +216,8 @@ class ProbeManager:
         self._record_event = record_event
         self._probes: dict[ProbeKey, ProbeWorker] = {}
         self._ips: dict[str, str] = {}
+        self._suspended: set[str] = set()  # pod UIDs
+        self._suspensions = 0
 
     def sync(self, pod: v1.Pod, observed: ObservedPod, pod_ip: str) -> None:
         """Start the probes of the pod's running containers, and stop those of containers that no longer run."""
@@ -277,6 +279,16 @@ class ProbeManager:
         self._ips.pop(uid, None)
         self.metrics.forget(uid)
 
+    @contextlib.contextmanager
+    def suspended(self, uids: set[str]) -> Iterator[None]:
+        """Skip the probes of these pods while the block runs, and discard the results of all that are under way."""
+        self._suspended = uids
+        self._suspensions += 1
+        try:
+            yield
+        finally:
+            self._suspended = set()
+
     def close(self) -> None:
         for probe in self._probes.values():
             probe.stop()
@@ -288,12 +300,17 @@ class ProbeManager:
         """
         timeout = probe.spec.get("timeoutSeconds") or 1
         name = probe.kind.value
+        if probe.uid in self._suspended:
+            return None
+        suspensions = self._suspensions
         try:
             outcome = await self._handle_with_retries(probe, timeout, 1 if quiet else _MAX_TRIES)
         except HandlerError as error:
             if not quiet:
                 message = f"{name} probe errored and resulted in unknown state: {error}"
                 self._record_event(probe.pod, probe.container, "Warning", "Unhealthy", message)
+            return None
+        if suspensions != self._suspensions:
             return None
         if outcome.warning:
             self._record_event(

@@ -25,7 +25,7 @@ from minik8s.componentbase.host import statefile
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _unixsocket
 from minik8s.kubelet.container import labels, spec
-from minik8s.kubelet.criapi import ContainerStatus, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers
@@ -126,7 +126,9 @@ class ShutdownServer:
         await self._workers.freeze()
         with contextlib.suppress(RuntimeServiceError):  # each pod's stop reports it
             await self._cache.relist()  # a worker may have been starting a container
-        self._running = {labels.pod_uid(container): _pod_name(container) for container in self._cache.running()}
+        self._running = {
+            labels.pod_uid(container): labels.full_pod_name(container) for container in self._cache.running()
+        }
         self._record_ready()
         if not grace:  # the client kills the others
             self._running = {uid: name for uid, name in self._running.items() if self._never_restarts(uid)}
@@ -199,9 +201,3 @@ class ShutdownServer:
             await self._runtime.remove_container(container.id)
         for sandbox in observed.sandboxes:
             await self._runtime.remove_pod_sandbox(sandbox.id)
-
-
-def _pod_name(container: ContainerStatus) -> str:
-    if not labels.pod_uid(container):  # started with crictl
-        return container.metadata.name
-    return f"{container.labels.get(labels.POD_NAMESPACE)}/{container.labels.get(labels.POD_NAME)}"

@@ -357,6 +357,10 @@ class DockerRuntime:
         """Return the pid of a container's main process; 0 if it is not running."""
         return int((await self._engine.inspect(container_id))["State"]["Pid"])
 
+    async def set_paused(self, container_id: str, *, paused: bool) -> None:
+        """Freeze or thaw a container, as ``docker pause`` and ``docker unpause`` do."""
+        await self._engine.call("pause" if paused else "unpause", container_id)
+
     async def writable_layer_usage(self, container_id: str, *, inodes: bool = False) -> int:
         """Return the bytes in a container's writable layer. Engines do not count inodes, so those are 0."""
         return 0 if inodes else await self._engine.writable_layer_size(container_id)

@@ -105,6 +105,10 @@ class Volumes(ABC):
         """Return the fields from which a restore can create such volumes, and a note on what a backup lacks."""
 
     @abstractmethod
+    def original(self, header: dict[str, Any]) -> str:
+        """Name the cluster that saved a backup with this ``header``, if that may be another one that still exists."""
+
+    @abstractmethod
     def has_data(self) -> bool:
         """Return whether the cluster has ever run."""
 

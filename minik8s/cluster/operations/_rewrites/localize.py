@@ -55,7 +55,7 @@ def changes(
 
     ``former`` is the cluster's previous directory, if that is known. ``keys_in`` has its files, if not yet ``home``.
     """
-    plain = _decrypted(values, (_VOLUMES, *_ADDRESS_LISTS, *_ADDRESSES_IN_STATUS), spec, keys_in or home)
+    plain = decrypted(values, (_VOLUMES, *_ADDRESS_LISTS, *_ADDRESSES_IN_STATUS), spec, keys_in or home)
     prefixes = _new_prefixes(plain, spec) if isinstance(spec.network, Bridged) else {}
     changed = {}
     for key, value in plain.items():
@@ -71,7 +71,7 @@ def without_other_planes(values: Mapping[str, bytes], spec: Spec, home: Home) ->
     """Return the changes that remove the other control planes and their Nodes, so that no machine calls them."""
     key = f"/registry/configmaps/{controlplanes.NAMESPACE}/{controlplanes.NAME}"
     try:
-        config_map = orjson.loads(_decrypted(values, (key,), spec, home)[key])
+        config_map = orjson.loads(decrypted(values, (key,), spec, home)[key])
         others = [plane for plane in controlplanes.parse(config_map) if plane.name != machine.name(spec)]
     except _CORRUPT:  # there is no list
         return {}
@@ -85,15 +85,16 @@ def without_other_planes(values: Mapping[str, bytes], spec: Spec, home: Home) ->
 def volumes(values: Mapping[str, bytes], spec: Spec, home: Home) -> list[Volume]:
     """List the PersistentVolumes among the stored values."""
     listed = []
-    for key, value in _decrypted(values, (_VOLUMES,), spec, home).items():
+    for key, value in decrypted(values, (_VOLUMES,), spec, home).items():
         with contextlib.suppress(*_CORRUPT):
             volume = orjson.loads(value)
             is_bound = volume.get("status", {}).get("phase") == "Bound"
-            listed.append(Volume(key.removeprefix(_VOLUMES), _node_of(volume, spec), is_bound))
+            listed.append(Volume(key.removeprefix(_VOLUMES), node_of(volume, spec), is_bound))
     return listed
 
 
-def _decrypted(values: Mapping[str, bytes], prefixes: tuple[str, ...], spec: Spec, home: Home) -> dict[str, bytes]:
+def decrypted(values: Mapping[str, bytes], prefixes: tuple[str, ...], spec: Spec, home: Home) -> dict[str, bytes]:
+    """Return the stored values below ``prefixes`` in JSON."""
     selected = {key: value for key, value in values.items() if key.startswith(prefixes)}
     return _decoded(selected | transform(values, dict.fromkeys(selected, b""), spec, home))
 
@@ -171,7 +172,8 @@ def _renumbered(key: str, value: bytes, prefixes: dict[bytes, bytes]) -> bytes:
     return orjson.dumps(obj)
 
 
-def _node_of(volume: dict[str, Any], spec: Spec) -> str:
+def node_of(volume: dict[str, Any], spec: Spec) -> str:
+    """Return the node of this machine on which a PersistentVolume was provisioned, or ""."""
     if volume["metadata"].get("annotations", {}).get("pv.kubernetes.io/provisioned-by") != "minik8s.io/local":
         return ""
     node = os.path.basename(volume["spec"]["local"]["path"].rpartition("/local-volumes/")[0])
@@ -186,7 +188,7 @@ def _moved_volume(value: bytes, spec: Spec, home: Home, former: str) -> bytes:
     volume: dict[str, Any] = orjson.loads(value)
     source = volume["spec"].get("local") or volume["spec"]["hostPath"]
     path = source["path"]
-    if node := _node_of(volume, spec):
+    if node := node_of(volume, spec):
         source["path"] = f"{os.path.realpath(home.node(node))}/local-volumes/{os.path.basename(path)}"
     elif former and path.startswith(f"{former}/"):
         source["path"] = os.path.realpath(home.path) + path.removeprefix(former)

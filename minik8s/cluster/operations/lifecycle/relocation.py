@@ -5,6 +5,7 @@ writes them and the new path into the stored objects. Between the two, the file 
 ``up`` finishes after a crash.
 """
 
+import contextlib
 import os
 
 from minik8s.cluster import ClusterError
@@ -71,6 +72,8 @@ def _claim(
         )
     progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
     is_copy = _claim_data(home, progress) or is_copy
+    if spec and origin.original(home.path):
+        _refuse_second_writers(home, spec, former)
     if is_copy:
         _forget_processes(home)
     elif home.processes_recorded():
@@ -82,6 +85,17 @@ def _claim(
         if rewrites_store:
             inventory.begin_relocation(home, former)
     inventory.record_location(home, durable=True)
+
+
+def _refuse_second_writers(home: Home, spec: Spec, former: str) -> None:
+    from minik8s.cluster.operations._rewrites import sharedvolumes
+    from minik8s.cluster.operations.store import datadirs
+
+    for member in store_members(home).values():
+        if inventory.has_store_data(member.directory):
+            with contextlib.suppress(datadirs.DamagedStore):  # the start of the store reports it, with the repair
+                values = datadirs.read(home, member.directory).values
+                sharedvolumes.refuse_second_writers(values, spec, home, former, former)
 
 
 def _claim_data(home: Home, progress: Progress) -> bool:

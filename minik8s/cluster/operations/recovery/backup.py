@@ -26,12 +26,12 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.machines import sharedsettings, storepeers
 from minik8s.cluster.operations._podowners import with_pod_owners
-from minik8s.cluster.operations._rewrites import localize, userfiles
+from minik8s.cluster.operations._rewrites import localize, sharedvolumes, userfiles
 from minik8s.cluster.operations._workflow import runner
 from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal
 from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import down, restarting, restored
-from minik8s.cluster.operations.recovery import _archive, _volumerestore
+from minik8s.cluster.operations.recovery import _archive, _volumerestore, freezing
 from minik8s.cluster.operations.store import datadirs, livestore, rejoin, repair
 from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
@@ -61,7 +61,7 @@ _SCRATCH = ".backup."
 
 
 def save(home: Home, file: Path, progress: Progress) -> None:
-    """Save a stopped or running cluster to the new ``file``. Raises ClusterError if pods write to volumes meanwhile."""
+    """Save a stopped or running cluster to the new ``file``. Raises ClusterError if its volumes change meanwhile."""
     with failure.exclusively(home, progress.note):
         check_target(home, file)
         Inventory(home).require_data()
@@ -95,10 +95,6 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
             header |= fields
             progress.note(note)
         (scratch / _HEADER).write_bytes(orjson.dumps(header))
-        versions = _volume_versions(home)
-        _save_store(provider_of(home), scratch / _STORE)
-        stored = datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
-        _check_volumes(contents, localize.volumes(stored.values, spec, home), home, progress)
 
         copies = scratch / flagfiles.FOLDER
         userfiles.embed(spec, home, location, copies, progress)
@@ -106,17 +102,23 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         (scratch / home.spec_file.name).write_bytes(orjson.dumps(spec.as_dict()))
         added |= {name: scratch / name for name in (home.spec_file.name, _STORE)}
         left_out = _left_out(contents, home, progress) | {_HEADER, *added} | _store_files(home)
-        with (
-            statefile.writing(file) as output,
-            _volumes_unchanged(home, versions),
-            tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as archive,
-        ):
+        with statefile.writing(file) as output, tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as archive:
             _archive.add(archive, scratch / _HEADER, _HEADER)
-            for top in sorted(os.listdir(home.path)):
-                for name, _ in _archive.walk(home.path, top, lambda name: name not in left_out and _is_saved(name)):
-                    _archive.add(archive, home.path / name, name)
+            with _volumes_unchanged(home, progress):
+                _save_store(provider_of(home), scratch / _STORE)
+                _add_trees(archive, home, sorted(os.listdir(home.path)), left_out | {layout.CLUSTER_STORE})
+            stored = datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
+            _check_volumes(contents, localize.volumes(stored.values, spec, home), home, progress)
+            if os.path.lexists(home.path / layout.CLUSTER_STORE):  # no pod need be frozen for the images
+                _add_trees(archive, home, [layout.CLUSTER_STORE], left_out)
             for name, path in added.items():
                 _archive.add(archive, path, name)
+
+
+def _add_trees(archive: tarfile.TarFile, home: Home, tops: list[str], left_out: set[str]) -> None:
+    for top in tops:
+        for name, _ in _archive.walk(home.path, top, lambda name: name not in left_out and _is_saved(name)):
+            _archive.add(archive, home.path / name, name)
 
 
 def _remove_interrupted(home: Home) -> None:
@@ -189,22 +191,27 @@ async def _download_snapshot(home: Home, member: str, target: Path) -> None:
 
 
 @contextlib.contextmanager
-def _volumes_unchanged(home: Home, before: set[tuple[str, int, int]]) -> Iterator[None]:
-    """Raise ClusterError if a volume has changed by the end of the block: its files would be of different moments."""
-    try:
-        yield
-    except OSError:  # perhaps of a file that was removed or truncated meanwhile
+def _volumes_unchanged(home: Home, progress: Progress) -> Iterator[None]:
+    """Freeze the pods that write to volumes. Raise ClusterError if something else has changed one during the block."""
+    with freezing.writers_frozen(provider_of(home), _volumes(home), progress):
+        before = _volume_versions(home)
+        try:
+            yield
+        except OSError:  # perhaps of a file that was removed or truncated meanwhile
+            _require_versions(home, before)
+            raise
         _require_versions(home, before)
-        raise
-    _require_versions(home, before)
+
+
+def _volumes(home: Home) -> list[str]:
+    names = [name for name, kind in Inventory(home).entries.items() if kind is Kind.VOLUME]
+    return [name for name in names if not name.startswith(f"{layout.CLUSTER_STORE}/")]
 
 
 def _volume_versions(home: Home) -> set[tuple[str, int, int]]:
     versions = set()
     store = _store_files(home)
-    for volume, kind in Inventory(home).entries.items():
-        if kind is not Kind.VOLUME or volume.startswith(f"{layout.CLUSTER_STORE}/"):
-            continue
+    for volume in _volumes(home):
         try:
             for name, status in _archive.walk(home.path, volume, lambda name: name not in store and _is_saved(name)):
                 versions.add((name, status.st_size, status.st_ctime_ns))
@@ -276,7 +283,7 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
 
     unpack = in_staged(partial(_stage, file, staged, home, progress, is_relocated=not volumes))
     derive = in_staged(partial(_derive, staged, home, progress))
-    record = in_staged(partial(_record, staged))
+    record = in_staged(partial(_record, staged, volumes.original(header) if volumes else ""))
     discard = in_staged(partial(_discard, staged))
 
     def rehearse() -> None:
@@ -299,9 +306,13 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
     ]
 
 
-def _record(staged: Home) -> None:
+def _record(staged: Home, original: str) -> None:
+    """Record the ready workloads. With an ``original``, first make the check that ``up`` makes of other copies."""
     member = next(iter(store_members(staged).values()))
-    restored.record(datadirs.read(staged, member.directory).values, Spec.load(staged), staged)
+    values = datadirs.read(staged, member.directory).values
+    if original:
+        sharedvolumes.refuse_second_writers(values, Spec.load(staged), staged, str(staged.path), original)
+    restored.record(values, Spec.load(staged), staged)
 
 
 def _derive(staged: Home, home: Home, progress: Progress) -> None:

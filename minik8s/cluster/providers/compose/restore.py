@@ -12,6 +12,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
 from minik8s.cluster.providers.compose import provision, toolbox
+from minik8s.cluster.providers.compose._project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.providers.orchestration import Restore, Volumes
 from minik8s.cluster.state import inventory, selection
@@ -134,7 +135,20 @@ class ProjectVolumes(Volumes):
         spec = self._spec
         size = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
         note = "flags that you gave the components are not in the backup: keep your cluster or Compose file"
-        return {"compose": size | {"service-cidr": spec.service_cidr}}, note
+        return {"compose": size | {"service-cidr": spec.service_cidr, "project": self._project().name}}, note
+
+    def original(self, header: dict[str, Any]) -> str:
+        project = self._project()
+        with project.engine() as api:
+            volumes = {volume["Name"] for volume in api.volumes()["Volumes"] or ()}
+        prefixes = {name.removesuffix("_pods") for name in volumes if name.endswith("_pods")}
+        others = {name for name in prefixes if f"{name}_pki" in volumes and name != project.name}
+        if saved := header.get("compose", {}).get("project"):  # up to 0.7.0 a backup does not say
+            others &= {saved}
+        return " or ".join(f"the Compose project {name}" for name in sorted(others))
+
+    def _project(self) -> Project:
+        return ComposeProvider(self._home, self._spec).project
 
     def has_data(self) -> bool:
         """Keys do not show that: ``docker compose run`` has the service ``pki`` make them."""
