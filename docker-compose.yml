@@ -71,8 +71,8 @@ x-kubelet: &kubelet
   pid: host
   # For pod-level limits.
   cgroup: host
-  # The kubelet first stops its pods, which get up to 30 s.
-  stop_grace_period: 1m
+  # The kubelet first stops its pods, which get their own grace periods.
+  stop_grace_period: 24h
   # The proxy shares this hosts file, and gives the address to pods as host.minik8s.internal.
   extra_hosts: ["host.docker.internal:host-gateway"]
   # Set here because the proxy, which shares this network namespace, has no permission to set them.

@@ -99,7 +99,7 @@ A joined machine first leaves its cluster
         --keep-data=false: only stop, which is the default
         --keep-boot=false: keep the boot unit that up --boot installed
         --grace-period=None <DURATION>: the most time that pods get to stop; 0 kills them at once \
-(default: 30s, with --purge 0)
+(default: each pod's own grace period, with --purge 0)
         """,
     ),
     Command(

@@ -3,14 +3,16 @@
 Unlike a shutdown of the machine, pods start again with the next kubelet. Those whose ``restartPolicy`` is ``Never``
 cannot, and get the DisruptionTarget condition.
 
-The socket speaks JSON lines. The request is ``{"grace": SECONDS}``. Each reply has the names of the pods that are
-still ``running`` and of those that had to be ``killed``; the last has none running. The client then keeps the
-connection open until it has stopped the kubelet. If it closes it earlier, the kubelet exits, to be restarted.
+The socket speaks JSON lines. The request is ``{"grace": SECONDS}``, a limit on the pods' own grace periods. Each reply
+has the names of the pods that are still ``running`` and of those that had to be ``killed``, and the most ``seconds``
+that all may take; the last has none running. The client then keeps the connection open until it has stopped the
+kubelet. If it closes it earlier, the kubelet exits, to be restarted.
 """
 
 import asyncio
 import contextlib
 import logging
+import math
 import signal
 import socket
 from collections.abc import Callable
@@ -40,8 +42,6 @@ _MIN_CRITICAL_SECONDS = 2.0
 _STATUS_FLUSH_SECONDS = 2.0
 _POLL_SECONDS = 0.02
 _DISRUPTED = "Pod was terminated because the cluster was stopped."
-#: The most that a pod gets when its node's container is stopped. The Compose file's ``stop_grace_period`` is longer.
-_SIGTERM_GRACE_SECONDS = 30.0
 #: An engine that is shutting down does not answer, and waits for us.
 _ENGINE_SECONDS = 10.0
 
@@ -70,7 +70,7 @@ class ShutdownServer:
         self._status_manager = status_manager
         self._running: dict[str, str] = {}  # uid -> namespace/name
         self._killed: list[str] = []
-        self._cut_short: list[str] = []  # killed before the end of their own grace period
+        self._seconds = 0.0
 
     async def run(self, path: Path) -> None:
         """Serve until cancelled. Raises ConnectionAbortedError if the client leaves after the pods were stopped."""
@@ -96,9 +96,7 @@ class ShutdownServer:
         except (RuntimeServiceError, TimeoutError):
             log.warning("the runtime does not answer: exiting without stopping the pods")
         else:
-            await self._stop_pods(_SIGTERM_GRACE_SECONDS, lambda: None)
-        if self._cut_short:
-            log.warning("killed pods before the end of their grace period: %s", ", ".join(self._cut_short))
+            await self._stop_pods(math.inf, lambda: None)
         signal.raise_signal(signal.SIGINT)
         await asyncio.Event().wait()
 
@@ -107,7 +105,8 @@ class ShutdownServer:
 
         def report() -> None:
             if not writer.is_closing():
-                writer.write(orjson.dumps({"running": sorted(self._running.values()), "killed": self._killed}) + b"\n")
+                reply = {"running": sorted(self._running.values()), "killed": self._killed, "seconds": self._seconds}
+                writer.write(orjson.dumps(reply) + b"\n")
 
         try:
             grace = float(orjson.loads(await reader.readline())["grace"])
@@ -133,7 +132,10 @@ class ShutdownServer:
         if not grace:  # the client kills the others
             self._running = {uid: name for uid, name in self._running.items() if self._never_restarts(uid)}
         uids = list(self._running)
-        log.info("stopping %d pods, each within its grace period and at most %g s", len(uids), grace)
+        critical = [uid for uid in uids if self._is_critical(uid)]
+        others = [uid for uid in uids if not self._is_critical(uid)]
+        self._seconds = min(grace, sum(max(map(self._grace_of, group), default=0) for group in (others, critical)))
+        log.info("stopping %d pods, each within its grace period and at most %g s", len(uids), self._seconds)
 
         async def stop(uid: str, seconds: float) -> None:
             await self._stop_pod(uid, seconds)
@@ -143,8 +145,7 @@ class ShutdownServer:
 
         if uids:
             report()
-        critical = [uid for uid in uids if self._is_critical(uid)]
-        await asyncio.gather(*(stop(uid, grace) for uid in uids if uid not in critical))
+        await asyncio.gather(*(stop(uid, grace) for uid in others))
         remaining = max(deadline - current_world().monotonic(), _MIN_CRITICAL_SECONDS) if grace else 0.0
         await asyncio.gather(*(stop(uid, remaining) for uid in critical))
         is_synced = self._status_manager.is_synced
@@ -166,6 +167,13 @@ class ShutdownServer:
         worker = self._workers.get(uid)
         return worker is not None and worker.pod["spec"].get("restartPolicy") == "Never"
 
+    def _grace_of(self, uid: str) -> int:
+        """Return a pod's own grace period. Its containers have it too, for a kubelet that has not got the pod."""
+        if worker := self._workers.get(uid):
+            return spec.termination_grace(worker.pod)
+        running = self._cache.pod(uid).running
+        return max((int(container.annotations.get(labels.GRACE_PERIOD, 30)) for container in running), default=0)
+
     def _is_critical(self, uid: str) -> bool:
         worker = self._workers.get(uid)
         return worker is not None and (worker.pod["spec"].get("priority") or 0) >= CRITICAL
@@ -175,7 +183,7 @@ class ShutdownServer:
         worker = self._workers.get(uid)  # None while a restarted kubelet cannot reach the API server
         pod = worker.pod if worker else None
         observed = self._cache.pod(uid)
-        grace = seconds if pod is None else min(seconds, spec.termination_grace(pod))
+        grace = min(seconds, self._grace_of(uid))
         if pod and self._never_restarts(uid):
             self._status_manager.set_disruption_condition(pod, _DISRUPTED)
         try:
@@ -183,8 +191,6 @@ class ShutdownServer:
             stopped = (self._cache.container(container.id) for container in observed.running)
             if any(container and container.exit_code == _KILLED for container in stopped):
                 self._killed.append(self._running[uid])
-                if pod is None or grace < spec.termination_grace(pod):
-                    self._cut_short.append(self._running[uid])
             if worker and worker.pod["spec"].get("restartPolicy", "Always") == "Always":
                 worker.report()
             else:

@@ -41,7 +41,7 @@ RemainAfterExit=yes
 Delegate=yes
 TasksMax=infinity
 TimeoutStartSec=infinity
-TimeoutStopSec=5min
+TimeoutStopSec=infinity
 {environment}
 ExecStart={command} up --name {name}
 ExecStop={command} down --name {name} --keep-boot

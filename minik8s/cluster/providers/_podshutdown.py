@@ -12,19 +12,23 @@ import orjson
 
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.interface import WHOLE_GRACE_PERIOD
 from minik8s.cluster.state.home import Home, short_path
 
 #: Seconds beyond the grace period after which a kubelet counts as hung.
 _SLACK = 15.0
+#: Seconds for a kubelet's first reply, which says how long its pods may take.
+_FIRST_REPLY = 45.0
 _NAMES_SHOWN = 3
 _READ_BYTES = 1 << 16
 
 
 @contextlib.contextmanager
 def pods_stopped(home: Home, nodes: list[str], grace: float, progress: Progress) -> Iterator[bool]:
-    """Stop the pods of these nodes within ``grace`` seconds, and keep them stopped while the block runs.
+    """Stop the pods of these nodes, and keep them stopped while the block runs.
 
-    Ctrl-C ends the wait, and the block still runs. It gets whether that happened.
+    Each gets its grace period, but at most ``grace`` seconds. Ctrl-C ends the wait, and the block still runs. It gets
+    whether that happened.
     """
     with contextlib.ExitStack() as stack:
         connections = {}
@@ -55,6 +59,7 @@ class _Shutdown:
         self._grace = grace
         self._progress = progress
         self._running: dict[str, list[str]] = {}  # node -> pods
+        self._limits: dict[str, float] = {}  # node -> the most seconds that its pods may take
         self._seen: set[str] = set()
         self._killed: set[str] = set()
 
@@ -68,17 +73,20 @@ class _Shutdown:
 
     async def _follow(self, node: str, connection: socket.socket) -> None:
         try:
-            async with asyncio.timeout(self._grace + _SLACK):
-                await self._read_replies(node, connection)
+            async with asyncio.timeout(min(self._grace + _SLACK, _FIRST_REPLY)) as timeout:
+                await self._read_replies(node, connection, timeout)
         except OSError:  # includes the timeout
             self._killed.update(self._running.pop(node, ()))
             self._progress.note(f"the kubelet of {node} did not finish stopping its pods: the rest are killed")
 
-    async def _read_replies(self, node: str, connection: socket.socket) -> None:
+    async def _read_replies(self, node: str, connection: socket.socket, timeout: asyncio.Timeout) -> None:
         pending = b""
         while data := await asyncio.get_running_loop().sock_recv(connection, _READ_BYTES):
             *lines, pending = (pending + data).split(b"\n")
             for reply in map(orjson.loads, lines):
+                if node not in self._limits:
+                    self._limits[node] = reply.get("seconds", self._grace)  # a kubelet up to 0.7.0 does not say
+                    timeout.reschedule(asyncio.get_running_loop().time() + self._limits[node] + _SLACK)
                 self._running[node] = reply["running"]
                 self._seen.update(reply["running"])
                 self._killed.update(reply["killed"])
@@ -90,7 +98,9 @@ class _Shutdown:
     def _show_remaining(self) -> None:
         remaining = set[str]().union(*self._running.values())
         if remaining:
-            limit = f"up to {self._grace:g} s; Ctrl-C kills them"
+            seconds = max(self._limits[node] for node, pods in self._running.items() if pods)
+            bound = f"up to {seconds:g} s" if seconds < WHOLE_GRACE_PERIOD else "within their grace periods"
+            limit = f"{bound}; Ctrl-C kills them"
             self._progress.update(f"waiting for {_count(remaining)} to stop ({limit}): {_abbreviate(remaining)}")
 
 

@@ -32,6 +32,8 @@ _T = TypeVar("_T")
 RUNNING = "running"
 PAUSED = "paused"
 DOWN = "down"
+#: As a limit in seconds, this leaves each pod its own terminationGracePeriodSeconds. JSON has no infinity.
+WHOLE_GRACE_PERIOD = float(1 << 31)
 
 
 class StopInterrupted(KeyboardInterrupt):

@@ -1,6 +1,7 @@
 """A kubelet stops its pods when `mk8s down` asks it to, and starts none while the connection lasts."""
 
 import asyncio
+import io
 import signal
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -9,6 +10,9 @@ import orjson
 import pytest
 
 from minik8s.apimachinery import endedby, meta
+from minik8s.cluster.operations.lifecycle.down import GRACE_PERIOD
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers._podshutdown import pods_stopped
 from minik8s.cluster.state.home import short_path
 from minik8s.kubelet import component
 from minik8s.kubelet.criapi import ContainerState
@@ -69,6 +73,29 @@ async def test_the_node_is_recorded_as_the_cause_even_if_the_api_server_never_he
     assert endedby.recorded(db, "c", run) is endedby.EndedBy.NODE
 
 
+async def test_down_gives_a_pod_its_whole_grace_period_and_shows_it(node: Node) -> None:
+    kubelet = await node.start()
+    node.runtime.stubborn.add("c")
+    await node.create("db", terminationGracePeriodSeconds=120)
+    await node.running("db")
+    home = SimpleNamespace(shutdown_socket=lambda _: kubelet.layout.shutdown_socket)
+    output = io.StringIO()
+
+    def down() -> None:
+        with pods_stopped(home, [node.name], GRACE_PERIOD, Progress(output)):
+            pass
+
+    stopping = asyncio.create_task(asyncio.to_thread(down))
+    [(_, seconds)] = await node.until("SIGTERM", lambda: node.runtime.asked("stop_container"))
+    await node.until("the progress", lambda: "waiting for" in output.getvalue())
+    node.runtime.exit(node.runtime.find("c").id)
+    await stopping
+    assert seconds > 60
+    assert f"waiting for 1 pod to stop (up to 120 s; Ctrl-C kills them): {node.namespace}/db" in output.getvalue()
+    with pytest.raises(ConnectionAbortedError):
+        await node.until("the kubelet exits", lambda: False)
+
+
 async def test_without_grace_only_pods_that_never_restart_are_stopped_and_marked(node: Node) -> None:
     await node.start()
     await node.create("db")
@@ -90,8 +117,9 @@ async def test_containerized_kubelet_stops_its_pods_on_sigterm_and_then_itself(n
     monkeypatch.setattr(asyncio.get_running_loop(), "add_signal_handler", handlers.__setitem__)
     monkeypatch.setattr(signal, "raise_signal", raised.append)
     await node.start()
-    await node.create("db")
+    await node.create("db", terminationGracePeriodSeconds=120)
     await node.running("db")
     handlers[signal.SIGTERM]()
     await node.until("the kubelet stops itself", lambda: raised == [signal.SIGINT])
     assert [each.state for each in await node.runtime.list_containers()] == [ContainerState.EXITED]
+    assert node.runtime.asked("stop_container")[0][1] > 60

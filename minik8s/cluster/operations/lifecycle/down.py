@@ -18,7 +18,7 @@ from minik8s.cluster.operations.store.datadirs import put_aside
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement, registry, teardown
-from minik8s.cluster.providers.interface import StopInterrupted
+from minik8s.cluster.providers.interface import WHOLE_GRACE_PERIOD, StopInterrupted
 from minik8s.cluster.providers.teardown import start_removing_pods, wait_for_pod_removal
 from minik8s.cluster.state import failure, inventory, origin
 from minik8s.cluster.state.home import Home
@@ -28,14 +28,13 @@ from minik8s.cluster.state.variants import Bridged, ExternalStore, HostBridge, R
 from minik8s.componentbase.host import roots, statefile, system, trees
 from minik8s.componentbase.linux import syscalls
 
-#: Seconds; the default of a pod's terminationGracePeriodSeconds.
-GRACE_PERIOD = 30.0
+GRACE_PERIOD = WHOLE_GRACE_PERIOD
 
 
 def down(name: str, progress: Progress, *, purge: bool = False, grace_period: float | None = None) -> bool:
     """Stop a cluster and, with ``purge``, delete its data. Return False if there was nothing to do.
 
-    Pods get at most ``grace_period`` seconds to stop: by default 30, and none with ``purge``.
+    Pods get at most ``grace_period`` seconds to stop: by default their own grace periods, and none with ``purge``.
     """
     home = Home(name)
     if grace_period is not None and (orchestrator := placement.found_in(home)):

@@ -59,7 +59,7 @@ class ComposeComponents(ComposeHandle):
         with self.project.engine() as api:
             for name, container in reversed(self._components().items()):
                 if name in components:
-                    api.stop(container["Id"])
+                    api.stop(container["Id"], container["Config"].get("StopTimeout"))  # the client waits as long
 
     def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
         self.project.require_compose("run your edits with: docker compose -f docker-compose.yml -f source.yml up -d")
