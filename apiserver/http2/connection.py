@@ -14,6 +14,7 @@ from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.http2._fields import BadRequest, Malformed, RequestHead, check_trailers
 from minik8s.apiserver.http2.exchange import Exchange, ExchangeConnection
 from minik8s.componentbase import wait
+from minik8s.componentbase.auth import clientcerts
 from minik8s.componentbase.http2 import frames
 from minik8s.componentbase.http2.connection import Stream
 from minik8s.componentbase.http2.frames import ErrorCode, StreamFailed
@@ -62,7 +63,8 @@ class Http2Connection(ExchangeConnection):
         self._state: Any = state
         self._options = settings
         self._scope: dict[str, Any] = {}
-        self._user: Any = _NOT_READ
+        self._user: User | None = None
+        self._judge: object = _NOT_READ
         self._handlers_running = 0
         self._free_frames = 0
         self._unread_bytes = 0
@@ -117,11 +119,15 @@ class Http2Connection(ExchangeConnection):
         super()._send_outgoing()
 
     def user(self, read: Callable[[Any], User | None]) -> User | None:
-        """Return the user of the client certificate, or None. ``read`` derives it, once, from the ``ssl.SSLObject``."""
-        if self._user is _NOT_READ:
-            self._user = read(self.extra("ssl_object"))
-        peer: User | None = self._user
-        return peer
+        """Return the user of the client certificate, or None.
+
+        ``read`` derives it from the ``ssl.SSLObject``, and again whenever the server's CAs have changed.
+        """
+        tls = self.extra("ssl_object")
+        if tls is not None and (judge := clientcerts.judge_of(tls)) is not self._judge:
+            self._user = read(tls)
+            self._judge = judge
+        return self._user
 
     # --- requests
 

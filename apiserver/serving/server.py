@@ -26,6 +26,7 @@ from minik8s.apiserver.http2.connection import Http2Connection, Http2Settings
 from minik8s.apiserver.serving._acceptor import Acceptor
 from minik8s.apiserver.timeslice import next_turn
 from minik8s.componentbase import wait
+from minik8s.componentbase.auth import clientcerts
 from minik8s.componentbase.net import connection, relay
 from minik8s.componentbase.options import TlsOptions
 from minik8s.componentbase.world import current_world
@@ -51,7 +52,8 @@ class Protocol(connection.Protocol):
     def __init__(self, *args: Any, http2: Http2Settings | None = None, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._http2 = http2
-        self._user: Any = _NOT_READ
+        self._user: User | None = None
+        self._judge: object = _NOT_READ
         self._lost_callbacks: list[Callable[[], None]] = []
         #: The scope of the request whose head is awaited, and when that was first noticed.
         self._pending_head: tuple[Any, float] | None = None
@@ -137,12 +139,13 @@ class Protocol(connection.Protocol):
 
     def user(self, read: Callable[[Any], User | None]) -> User | None:
         """Return the user of the connection's client certificate, or None. ``read`` derives it from the
-        ``ssl.SSLObject``, and is called only once per connection.
+        ``ssl.SSLObject``, and again whenever the server's CAs have changed.
         """
-        if self._user is _NOT_READ:
-            self._user = read(self.transport.get_extra_info("ssl_object"))
-        peer: User | None = self._user
-        return peer
+        tls = self.transport.get_extra_info("ssl_object")
+        if tls is not None and (judge := clientcerts.judge_of(tls)) is not self._judge:
+            self._user = read(tls)
+            self._judge = judge
+        return self._user
 
     def on_lost(self, callback: Callable[[], None]) -> None:
         """Register a callback to run if the connection is lost during the current request."""

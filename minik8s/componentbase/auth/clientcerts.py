@@ -12,7 +12,7 @@ import functools
 import logging
 import ssl
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from minik8s.componentbase.auth import peercerts
@@ -90,6 +90,8 @@ class ServerContext(AlertingContext):
     _bundles: dict[str, list[bytes]]
     #: The context for the rest of a handshake in which OpenSSL is the judge.
     _judging: ssl.SSLContext
+    #: Returns the context that new connections get, if the server reloads its files. Its CAs judge old connections too.
+    latest: Callable[[], Any] | None = None
 
     @functools.cached_property
     def _authorities(self) -> dict[str, Pool]:
@@ -117,6 +119,12 @@ class ServerContext(AlertingContext):
             base._msg_callback.__set__(self, _on_message)  # noqa: SLF001
 
 
+def judge_of(connection: ssl.SSLObject | None) -> ServerContext | None:
+    """Return the context whose CAs judge a connection's client now. A result of :func:`verified` lasts as long."""
+    server = connection.server if isinstance(connection, _Connection) else None
+    return server.latest() if server is not None and server.latest is not None else server
+
+
 def verified(connection: ssl.SSLObject | None, ca_file: str | None = None) -> Chain | None:
     """Return the valid chain of a connection's client certificate, or None if the client sent none.
 
@@ -125,9 +133,10 @@ def verified(connection: ssl.SSLObject | None, ca_file: str | None = None) -> Ch
     """
     if not isinstance(connection, _Connection) or not connection.presented:
         return None
-    if connection.server is None:
+    server = judge_of(connection)
+    if server is None:
         raise CertificateError("this Python's ssl did not report the handshake's messages; use CPython 3.11 to 3.15")
-    authorities = connection.server._authorities  # noqa: SLF001
+    authorities = server._authorities  # noqa: SLF001
     roots = next(iter(authorities.values())) if ca_file is None else authorities[ca_file]
     return verify_client(connection.presented, roots, [*connection.openssl_path], peercerts.now())
 

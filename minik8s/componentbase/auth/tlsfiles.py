@@ -1,11 +1,11 @@
 """Reloads TLS certificates when their files change. Upstream: ``dynamiccertificates``.
 
-Files are checked when a connection is made, not polled, so an idle process pays nothing. Open connections are
-unaffected.
+Files are checked when a connection is made or a client is authenticated, not polled, so an idle process pays nothing.
 """
 
 import os
 import ssl
+import time
 from collections.abc import Callable, Iterable
 
 
@@ -22,6 +22,7 @@ class TlsFiles:
         self._files = [file for file in files if file]
         self._make = make
         self._stamps = self._stat_files()
+        self._next_check = 0.0
         try:
             self._context = context or make()
         except FileNotFoundError:
@@ -46,6 +47,14 @@ class TlsFiles:
             else:
                 log.info("using the renewed certificates in %s", ", ".join(self._files))
         return self._context
+
+    def recent_context(self) -> ssl.SSLContext:
+        """Return :meth:`context`, but check the files at most once a second, so that each request can ask."""
+        now = time.monotonic()
+        if now < self._next_check:
+            return self._context
+        self._next_check = now + 1.0
+        return self.context()
 
     def listener(self) -> ssl.SSLContext:
         """Return a server context that switches each new connection to the current certificates."""

@@ -237,8 +237,12 @@ def secure(
         if tls is not None and tls.restricts_tls:
             tlspolicy.restrict(context, tls.tls_min_version, tls.tls_cipher_suites)
         context.request_certificates(authorities)
+        context.latest = lambda: files.recent_context()
         return context
 
     config.load()
-    config.ssl = TlsFiles((cert_file, key_file, *authorities), make).listener() if cert_file else None
+    if not cert_file:
+        return None
+    files = TlsFiles((cert_file, key_file, *authorities), make)
+    config.ssl = files.listener()
     return config.ssl
