@@ -9,7 +9,8 @@ from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.cacher import cacher as cacher_module
 from minik8s.apiserver.storage.store import Store
 from minik8s.componentbase import wait
-from minik8s.etcd_raft.client.watch import supports_progress_requests
+from minik8s.componentbase.backoff import Backoff
+from minik8s.etcd_raft.client import watch
 from tests.etcd_raft.processes import ClusterProcesses, real_etcd
 
 RESOURCE = lookup("", "v1", "configmaps")
@@ -19,6 +20,7 @@ RESOURCE = lookup("", "v1", "configmaps")
 async def cacher(request, tmp_path, monkeypatch):
     monkeypatch.setattr(cacher_module, "WAIT_SECONDS", 60.0)
     monkeypatch.setattr(cacher_module, "NUDGE_SECONDS", 0.002)
+    monkeypatch.setattr(watch, "_BACKOFF", Backoff(initial=0.15, cap=0.15))
     store = ClusterProcesses(tmp_path, 1, ["--log-level=warn"], real_etcd() if request.param == "etcd" else None)
     store.start()
     try:
@@ -48,5 +50,5 @@ async def test_consistent_reads_get_past_a_write_outside_the_prefix_with_at_most
     client = cacher.store.client
     outside = (await client.put(b"compact_rev_key", b"1")).revision
     assert min(await asyncio.gather(*(cacher.consistent() for _ in range(20)))) >= outside
-    needs_write = not supports_progress_requests((await client.status()).version)
+    needs_write = not watch.supports_progress_requests((await client.status()).version)
     assert await cacher.consistent() == outside + needs_write

@@ -110,6 +110,15 @@ def test_save_fails_if_a_pod_writes_meanwhile(tmp_path: Path, monkeypatch: pytes
     assert os.listdir(tmp_path) == ["home"]
 
 
+def test_save_refuses_a_volume_whose_pods_may_run_and_cannot_be_frozen(tmp_path: Path) -> None:
+    home = stopped_cluster(tmp_path / "home")
+    (home.path / VOLUME).mkdir(parents=True)
+    (home.run / "kubelet-node-1.pid").write_text("{}")
+    with pytest.raises(ClusterError, match=r"volumes of node-1 cannot be kept unchanged.*mk8s down"):
+        backup.save(home, tmp_path / "backup.tgz", QUIET)
+    assert os.listdir(tmp_path) == ["home"]
+
+
 def test_save_refuses_a_missing_volume_and_names_what_it_leaves_out(tmp_path: Path) -> None:
     home = stopped_cluster(tmp_path / "home")
     spec = Spec.load(home)

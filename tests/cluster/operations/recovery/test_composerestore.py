@@ -1,5 +1,6 @@
 """A restore into a Compose project, without an engine."""
 
+import json
 import shutil
 from unittest.mock import MagicMock, Mock
 
@@ -70,6 +71,22 @@ def test_a_backup_is_restored_under_its_own_name(tmp_path, volumes, is_purged):
 
     assert (stored(home), notes.read_text()) == ({KEY: VALUE}, "saved")
     assert (toolbox.PKI / "ca.key").read_bytes() == key
+
+
+def test_a_backup_whose_pod_writes_to_the_machine_is_not_restored_beside_its_original(tmp_path, volumes, monkeypatch):
+    spec = {"containers": [{"volumeMounts": [{"name": "v"}]}], "volumes": [{"name": "v", "hostPath": {"path": "/db"}}]}
+    pod = json.dumps({"metadata": {"name": "p", "namespace": "ns"}, "spec": spec}).encode()
+    home = volumes()
+    Pki(home.pki).authority("ca", "kubernetes")
+    datadirs.rebuild(home, Spec.load(home), None, {"/registry/pods/ns/p": pod}, rewinds=False)
+    backup.save(home, tmp_path / "saved.tgz", QUIET)
+    engine = Project.engine().__enter__()
+    engine.volumes.return_value = {"Volumes": [{"Name": name} for name in ("x_pki", "x_pods", "y_pki", "y_pods")]}
+    with monkeypatch.context() as second_clone:
+        second_clone.setattr(Project, "name", "y")
+        with pytest.raises(ClusterError, match=r"(?s)copy of the Compose project x .*pod ns/p writes to /db"):
+            backup.restore(tmp_path / "saved.tgz", volumes(), QUIET)
+    backup.restore(tmp_path / "saved.tgz", volumes(), QUIET)
 
 
 @pytest.mark.parametrize("is_new", [True, False])
