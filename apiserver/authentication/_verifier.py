@@ -6,7 +6,6 @@ from typing import Any
 
 import httpx
 import jwt
-import orjson
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
@@ -14,6 +13,7 @@ from minik8s.apiserver.authentication._config import Issuer
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.webhooks.generic import WebhookError, fetch
 from minik8s.componentbase.auth import servercerts, truststore
+from minik8s.componentbase.formats import gostructs
 from minik8s.componentbase.net import egress
 from minik8s.componentbase.world import current_world
 from minik8s.componentbase.x509.verify import Pool
@@ -100,8 +100,8 @@ class Verifier:
 
 async def _get_object(client: httpx.AsyncClient, url: str) -> Object:
     try:
-        parsed = orjson.loads(await fetch(client, "GET", url))
-    except orjson.JSONDecodeError:
+        parsed = gostructs.loads(await fetch(client, "GET", url), gostructs.fields("issuer", "jwks_uri"))
+    except ValueError:
         parsed = None
     if not isinstance(parsed, dict):
         raise WebhookError(f"GET {quote(url)}: the response is not a JSON object")

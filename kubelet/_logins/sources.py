@@ -13,8 +13,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import orjson
-
+from minik8s.componentbase.formats import gostructs
 from minik8s.componentbase.host import programs
 from minik8s.componentbase.linux import privileges
 
@@ -23,6 +22,9 @@ log = logging.getLogger(__name__)
 #: Where upstream's kubelet looks for logins. They apply unless ``DOCKER_CONFIG`` is set.
 DOCKER_FILES = ("~/.docker/config.json", "/.docker/config.json")
 
+_CONFIG = gostructs.fields(
+    "credsStore", auths={"*": gostructs.fields("auth", "identitytoken")}, credHelpers={"*": None}
+)
 _HUB = "https://index.docker.io/v1/"
 _HUB_HOSTS = ("index.docker.io", "registry-1.docker.io")
 _HELPER_SECONDS = 30.0  # a locked keychain waits for a password that nobody will type
@@ -100,7 +102,7 @@ def find(login_files: Sequence[LoginFile], name: str, problems: list[str]) -> It
     seen = []
     for file in login_files:
         try:
-            config = orjson.loads(file.path.read_bytes())
+            config = gostructs.loads(file.path.read_bytes(), _CONFIG)
             try:
                 login = _from_helper(file, config, registry)
             except _HelperError as error:
@@ -174,7 +176,7 @@ def _run_helper(program: str, server: str) -> dict[str, str] | None:
             return None
         raise _HelperError(message if result.timed_out else f"exit code {result.code}: {message[:_MAX_MESSAGE]}")
     try:
-        fields = orjson.loads(result.stdout)
+        fields = gostructs.loads(result.stdout, gostructs.fields("Username", "Secret"))
         user = fields["Username"]
         secret = fields["Secret"]
     except (ValueError, LookupError, TypeError):

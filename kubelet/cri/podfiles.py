@@ -3,12 +3,21 @@
 from pathlib import Path
 from typing import Any
 
-import orjson
-
+from minik8s.componentbase.formats import gostructs
 from minik8s.kubelet import _nodeview, criapi
 from minik8s.kubelet.criapi import RuntimeServiceError
 
 _PROFILE_SIZE = 1 << 20  # Docker's default profile has 15 kB
+_FILTER = gostructs.fields("caps", "arches", "minKernel")
+_ARGUMENT = gostructs.fields("index", "op", "value", "valueTwo")
+_SYSCALL = gostructs.fields("name", "names", "action", "errnoRet", args=[_ARGUMENT], includes=_FILTER, excludes=_FILTER)
+_PROFILE = gostructs.fields(
+    "defaultAction",
+    "defaultErrnoRet",
+    "architectures",
+    archMap=[gostructs.fields("architecture", "subArchitectures")],
+    syscalls=[_SYSCALL],
+)
 
 
 def of_host(path: str) -> str:
@@ -40,12 +49,12 @@ def read_profile(path: str) -> dict[str, Any]:
     """Read a ``Localhost`` seccomp profile. Raises :class:`RuntimeServiceError`."""
     try:
         with Path(path).open("rb") as file:
-            profile = orjson.loads(file.read(_PROFILE_SIZE))
+            profile = gostructs.loads(file.read(_PROFILE_SIZE), _PROFILE)
     except OSError as error:
         raise RuntimeServiceError(
             f"cannot load seccomp profile {path!r}: {(error.strerror or str(error)).lower()}"
         ) from error
-    except orjson.JSONDecodeError as error:
+    except ValueError as error:
         raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: it is not JSON") from error
     if not isinstance(profile, dict):
         raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: it is not an object")

@@ -24,6 +24,7 @@ import orjson
 
 from minik8s._images.budget import Budget
 from minik8s._images.manifest import (
+    CONFIGURATION,
     MAX_DOCUMENT,
     Blob,
     DigestMismatch,
@@ -37,6 +38,7 @@ from minik8s._images.platforms import INDEXES, MANIFESTS, choose_entry, find_man
 from minik8s._images.references import InvalidReference, parse
 from minik8s._images.streams import open_stream
 from minik8s._images.tarentries import Member
+from minik8s.componentbase.formats import gostructs
 
 _MAX_ENTRIES = 100_000
 _MAX_LINKS = 10
@@ -274,9 +276,9 @@ class Archive:
 
     def _docker_images(self, data: bytes) -> Iterator[ArchivedImage]:
         try:
-            entries = orjson.loads(data)
+            entries = gostructs.loads(data, [gostructs.fields("Config", "Layers", "RepoTags")])
             parts = [(entry["Config"], list(entry["Layers"]), tuple(entry.get("RepoTags") or ())) for entry in entries]
-        except (orjson.JSONDecodeError, KeyError, TypeError, AttributeError):
+        except (ValueError, KeyError, TypeError, AttributeError):
             raise InvalidImage("its manifest.json has another shape than Docker's") from None
         for config, layers, names in parts:
             if not all(isinstance(text, str) for text in (config, *layers, *names)):
@@ -288,7 +290,7 @@ class Archive:
         data = self._document(config)
         if data is None:
             raise InvalidImage(f"the archive lacks {config[:100]!r}")
-        rootfs = document(data, "the image's configuration").get("rootfs")
+        rootfs = document(data, "the image's configuration", CONFIGURATION).get("rootfs")
         diff_ids = rootfs.get("diff_ids") if isinstance(rootfs, dict) else None
         if not isinstance(diff_ids, list) or len(diff_ids) != len(layers):
             raise InvalidImage("its manifest and its configuration name different layers")

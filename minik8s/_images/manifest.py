@@ -6,16 +6,24 @@ Formats: opencontainers/image-spec, ``manifest.md`` and ``config.md``; Docker's 
 from dataclasses import dataclass
 from typing import Any
 
-import orjson
-
 from minik8s._images.errors import RuntimeServiceError
 from minik8s._images.references import DIGEST
+from minik8s.componentbase.formats import gostructs
 
 #: The size limit of a manifest or configuration: what the distribution specification asks registries to accept.
 MAX_DOCUMENT = 4 << 20
 _MAX_LAYERS = 500  # overlayfs takes no more
 _TEXTS = ("User", "WorkingDir", "StopSignal")
 _LISTS = ("Entrypoint", "Cmd", "Env")
+
+# The Go structs into which other runtimes read these documents. Their field names match in any case.
+_MAP = {"*": None}
+_PLATFORM = gostructs.fields("os", "architecture", "variant")
+_DESCRIPTOR = gostructs.fields("mediaType", "digest", "size", "urls", annotations=_MAP, platform=_PLATFORM)
+#: A manifest or an index.
+MANIFEST = gostructs.fields("mediaType", config=_DESCRIPTOR, layers=[_DESCRIPTOR], manifests=[_DESCRIPTOR])
+SETTINGS = gostructs.fields(*_TEXTS, *_LISTS, Volumes=_MAP, Labels=_MAP, ExposedPorts=_MAP)
+CONFIGURATION = gostructs.fields(*_PLATFORM, config=SETTINGS, rootfs=gostructs.fields("diff_ids"))
 
 
 class LayerTooLarge(RuntimeServiceError):
@@ -52,11 +60,11 @@ class Manifest:
     layers: list[Blob]  # the lowest first
 
 
-def document(data: bytes, description: str) -> dict[str, Any]:
+def document(data: bytes, description: str, shape: dict[str, Any] = MANIFEST) -> dict[str, Any]:
     """Parse a JSON object, or raise an :class:`InvalidImage` whose message starts with ``description``."""
     try:
-        fields = orjson.loads(data)
-    except orjson.JSONDecodeError as error:
+        fields = gostructs.loads(data, shape)
+    except ValueError as error:
         raise InvalidImage(f"{description} is not JSON: {error}") from None
     if not isinstance(fields, dict):
         raise InvalidImage(f"{description} is not an object")
@@ -90,20 +98,12 @@ def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
     Return its ``config`` section (Entrypoint, Env, User and so on) and the layers' diff ids. Raises
     :class:`InvalidImage`.
     """
-    fields = document(data, "the image's configuration")
+    fields = document(data, "the image's configuration", CONFIGURATION)
     settings = fields.get("config") or {}
     rootfs = fields.get("rootfs") or {}
     if not isinstance(settings, dict) or not isinstance(rootfs, dict):
         raise InvalidImage("the image's configuration does not match the OCI image specification")
-    for name in _TEXTS:
-        if settings.get(name) is not None and not _is_text(settings[name]):
-            raise InvalidImage(f"the image's configuration has a {name} that is not a text")
-    for name in _LISTS:
-        values = settings.get(name)
-        if values is None:
-            continue
-        if not isinstance(values, list) or not all(_is_text(value) for value in values):
-            raise InvalidImage(f"the image's configuration has an {name} that is not a list of texts")
+    check_settings(settings)
     volumes = settings.get("Volumes") or {}
     if not isinstance(volumes, dict) or not all(_is_text(path) for path in volumes):
         raise InvalidImage("the image's configuration has Volumes that are not an object with paths as keys")
@@ -113,6 +113,19 @@ def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
     for diff_id in diff_ids:
         hexadecimal(diff_id)
     return settings, diff_ids
+
+
+def check_settings(settings: dict[str, Any]) -> None:
+    """Raise :class:`InvalidImage` if a setting for the image's process has the wrong type."""
+    for name in _TEXTS:
+        if settings.get(name) is not None and not _is_text(settings[name]):
+            raise InvalidImage(f"the image's configuration has a {name} that is not a text")
+    for name in _LISTS:
+        values = settings.get(name)
+        if values is None:
+            continue
+        if not isinstance(values, list) or not all(_is_text(value) for value in values):
+            raise InvalidImage(f"the image's configuration has an {name} that is not a list of texts")
 
 
 def _is_text(value: object) -> bool:

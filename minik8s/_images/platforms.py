@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
 from minik8s._images.errors import ImageNotFound
-from minik8s._images.manifest import InvalidImage, document, hexadecimal
+from minik8s._images.manifest import CONFIGURATION, InvalidImage, document, hexadecimal
 from minik8s.apimachinery.pullcauses import PullCause
 
 INDEXES = ("application/vnd.oci.image.index.v1+json", "application/vnd.docker.distribution.manifest.list.v2+json")
@@ -69,7 +69,7 @@ def choose(index: dict[str, Any], machine: str = _MACHINE) -> str:
 
 def check_configuration(data: bytes) -> None:
     """Raise :class:`ImageNotFound` unless an image's configuration names a platform that this machine runs."""
-    choose_entry({"manifests": [{"platform": document(data, "the image's configuration")}]})
+    choose_entry({"manifests": [{"platform": document(data, "the image's configuration", CONFIGURATION)}]})
 
 
 async def find_manifest(

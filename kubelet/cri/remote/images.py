@@ -11,8 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
-import orjson
-
+from minik8s._images.manifest import document
 from minik8s._images.references import parse, try_parse
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs
@@ -238,8 +237,7 @@ class RemoteImages:
 
     async def document(self, digest: str) -> dict[str, Any]:
         """Return the manifest or index with this digest."""
-        document: dict[str, Any] = orjson.loads(await self._ctr("content", "get", digest))
-        return document
+        return document((await self._ctr("content", "get", digest)).encode(), "the manifest")
 
     async def manifest_digest(self, name: str) -> str:
         """Return the digest of the manifest of the image with this full name; empty if there is none."""

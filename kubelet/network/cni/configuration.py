@@ -4,12 +4,13 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-import orjson
-
+from minik8s.componentbase.formats import gostructs
 from minik8s.kubelet import _nodeview
 
 #: Their results all have ``ips``; older ones look different.
 _VERSIONS = ("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
+_PLUGIN = gostructs.fields("type", capabilities={"*": None})
+_LIST = gostructs.fields("name", "cniVersion", plugins=[_PLUGIN], **_PLUGIN)
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.\-]*")
 _MAX_BYTES = 1 << 20
 
@@ -55,7 +56,7 @@ def find(folder: str) -> tuple[Configuration | None, str]:
 
 def read(text: bytes) -> Configuration:
     """Parse a CNI configuration list or a single plugin's configuration. Raises ValueError."""
-    fields = orjson.loads(text)
+    fields = gostructs.loads(text, _LIST)
     if not isinstance(fields, dict):
         raise ValueError("want a mapping")
     name = fields.get("name")

@@ -12,6 +12,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase.formats import gostructs
 from minik8s.componentbase.linux import syscalls
 
 INTERFACE = "eth0"
@@ -20,6 +21,10 @@ STANDARD = ("bandwidth", "bridge", "host-local", "loopback", "portmap", "ptp")
 _SECONDS = 60.0
 _MAX_OUTPUT_BYTES = 1 << 20
 _MAX_ERROR_CHARACTERS = 1000
+#: A result or an error.
+_RESPONSE = gostructs.fields(
+    "msg", "details", ips=[gostructs.fields("address", "interface")], interfaces=[gostructs.fields("name")]
+)
 
 
 class PluginError(Exception):
@@ -36,7 +41,7 @@ def call(command: str, settings: dict[str, Any], programs: Sequence[str], variab
     environment = {**os.environ, **variables, "CNI_COMMAND": command, "CNI_PATH": ":".join(programs)}
     try:
         code, output = _run(program, orjson.dumps(settings), environment)
-        response = orjson.loads(output) if output.strip() else None
+        response = gostructs.loads(output, _RESPONSE) if output.strip() else None
     except OSError as error:
         raise PluginError(f'plugin type="{kind}" failed ({command.lower()}): {error.strerror}') from error
     except ValueError as error:

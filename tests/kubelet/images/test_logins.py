@@ -213,3 +213,10 @@ def test_a_helper_has_the_users_own_ids_in_a_rootless_cluster(open_folder):
     variables = os.environ | {"DOCKER_CONFIG": str(open_folder), "PATH": f"{open_folder}:{os.defpath}"}
     output = subprocess.check_output([sys.executable, "-c", _IN_ROOTLESS_CLUSTER], env=variables, text=True)
     assert output.split() == ["0", "1000", "2000"]
+
+
+def test_field_names_of_a_login_file_match_in_any_case(home):
+    (home / DOCKER).parent.mkdir()
+    (home / DOCKER).write_text(json.dumps({"Auths": {"example.test": {"Auth": encoded("me:right")}}}))
+    logins = sources.find(sources.files(sources.DOCKER_FILES), "example.test/app", [])
+    assert [login.credentials for login in logins] == [{"username": "me", "password": "right"}]

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s._images import layout
 from minik8s._images.manifest import DigestMismatch
 from minik8s._images.platforms import choose
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
@@ -318,3 +319,23 @@ async def test_layers_in_use_survive_a_lost_index(tmp_path: Path) -> None:
     assert layer.exists()
     store.release("container")
     store.remove("anything")
+
+
+async def test_settings_in_another_case_apply_also_to_an_image_that_is_already_stored(tmp_path: Path) -> None:
+    written = {"user": "7", "EntryPoint": ["/e"], "env": ["A=b"], "workingDir": "/w"}
+    async with FakeRegistry() as registry:
+        registry.add("app", "v1", build([tar_of(("a", b"A"))], written))
+        image_id = await ImageStore(str(tmp_path)).pull(f"localhost:{registry.port}/app:v1")
+    index = json.loads((tmp_path / layout.INDEX).read_bytes())
+    assert index[image_id]["config"] == {"User": "7", "Entrypoint": ["/e"], "Env": ["A=b"], "WorkingDir": "/w"}
+
+    def stored_by_an_earlier_release(config: dict) -> ImageStore:
+        (tmp_path / layout.INDEX).write_text(json.dumps({image_id: {**index[image_id], "config": config}}))
+        return ImageStore(str(tmp_path))
+
+    store = stored_by_an_earlier_release(written)
+    files = store.files(image_id)
+    assert (files.user, files.entrypoint, files.env, files.working_dir) == ("7", ["/e"], ["A=b"], "/w")
+    assert store.image(image_id).user == "7"
+    with pytest.raises(RuntimeServiceError, match="a User that is not a text"):
+        stored_by_an_earlier_release({"user": 7}).files(image_id)

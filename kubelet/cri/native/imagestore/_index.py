@@ -9,8 +9,9 @@ from typing import Any
 import orjson
 
 from minik8s._images import layout
-from minik8s._images.manifest import InvalidImage, hexadecimal
+from minik8s._images.manifest import SETTINGS, InvalidImage, hexadecimal
 from minik8s._images.references import Reference, try_parse
+from minik8s.componentbase.formats import gostructs
 from minik8s.componentbase.host import statefile
 from minik8s.kubelet.cri.native.imagestore._layers import layer_name
 from minik8s.kubelet.cri.native.imagestore._locks import locked
@@ -48,6 +49,7 @@ def _decode_index(data: bytes) -> dict[str, Entry]:
     for image_id, entry in images.items():
         if missing := _REQUIRED_FIELDS - entry.keys():
             raise ValueError(f"image {image_id} lacks {', '.join(sorted(missing))}")
+        entry["config"] = gostructs.respelled(entry["config"], SETTINGS)  # older indexes hold it as it was written
     return images
 
 

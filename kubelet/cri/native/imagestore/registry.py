@@ -20,6 +20,7 @@ from minik8s._images.platforms import INDEXES, MANIFESTS
 from minik8s._images.references import DIGEST, Reference
 from minik8s.apimachinery.pullcauses import PullCause
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.formats import gostructs
 from minik8s.kubelet.cri.native.imagestore.responses import challenges, explanation, retry_after
 from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
@@ -350,7 +351,8 @@ class Registry:
             raise RuntimeServiceError(
                 f"failed to authorize for {self._reference.name}: {await _failure(response)}", pull_cause=cause
             )
-        body = document(await _read(response, _MAX_TOKEN, f"the token of {realm}"), f"the answer of {realm}")
+        data = await _read(response, _MAX_TOKEN, f"the token of {realm}")
+        body = document(data, f"the answer of {realm}", gostructs.fields("access_token", "token"))
         token = body.get("access_token") or body.get("token")
         if not (isinstance(token, str) and token.isascii() and token.isprintable() and token):
             raise RuntimeServiceError(f"failed to authorize for {self._reference.name}: {realm} returned no token")

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from minik8s._images import layerholds, layout, platforms
-from minik8s._images.manifest import configuration, manifest
+from minik8s._images.manifest import check_settings, configuration, manifest
 from minik8s._images.references import Reference, parse
 from minik8s.kubelet.cri.native.imagestore import _mounts
 from minik8s.kubelet.cri.native.imagestore._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
@@ -101,7 +101,7 @@ class ImageStore:
 
     @staticmethod
     def _image(image_id: str, entry: Entry) -> Image:
-        user = entry["config"].get("User") or ""
+        user = str(entry["config"].get("User") or "")
         pinned = entry.get("pinned", False)
         return Image(image_id, list(entry["repo_tags"]), list(entry["repo_digests"]), entry["size"], user, pinned)
 
@@ -112,6 +112,7 @@ class ImageStore:
             return None
         entry = self._index.entries()[image_id]
         config = entry["config"]
+        check_settings(config)  # older indexes hold those in another case unchecked
         volumes = config.get("Volumes")  # older indexes hold it unchecked
         return ImageFiles(
             id=image_id,

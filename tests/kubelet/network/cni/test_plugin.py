@@ -119,3 +119,9 @@ def test_plugins_receive_port_mappings_and_bandwidth_limits() -> None:
     pod.annotations["kubernetes.io/egress-bandwidth"] = "1"
     with pytest.raises(ValueError, match="unreasonably small"):
         capability_args(pod, "")
+
+
+def test_field_names_match_in_any_case(tmp_path: Path) -> None:
+    result = {"IPs": [{"Address": "10.0.0.2/24", "Interface": 0}], "Interfaces": [{"Name": "eth0"}]}
+    assert address(program(tmp_path, f"echo '{json.dumps(result)}'")) == "10.0.0.2"
+    assert read(b'{"Name": "a", "CNIVersion": "1.0.0", "Plugins": [{"Type": "b"}]}').plugins == [{"type": "b"}]
