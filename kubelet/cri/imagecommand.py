@@ -96,10 +96,6 @@ class ImageBackend(Protocol):
         """Raise RuntimeServiceError if the backend can tell that any of these images is damaged."""
         return
 
-    async def free(self, image_id: str) -> None:
-        """Remove an image that has lost its last tag to a builder in the same engine, once no container uses it."""
-        return
-
 
 class _NativeBackend(ImageBackend):
     """The native runtime's image store in ``directory``."""
@@ -217,10 +213,6 @@ class _DockerBackend(ImageBackend):
         with open(scratch / "base.tar", "wb") as archive:
             await asyncio.to_thread(archive.writelines, await self._engine.call("get_image", image.id))
         return await baselayers.from_archives([scratch / "base.tar"], diff_ids, scratch)
-
-    async def free(self, image_id: str) -> None:
-        await replaced.mark(self._engine, image_id)
-        await replaced.free(self._engine)
 
 
 class _ContainerdBackend(ImageBackend):
@@ -394,13 +386,11 @@ async def _base(images: ImageBackend, request: requests.Build, scratch: Path) ->
 
 
 async def _adopt(images: ImageBackend, request: requests.Adopt, result: Result) -> None:
-    """Report an image if the engine has it already, and free the one that its builder has replaced."""
+    """Report an image if the engine has it already."""
     image = await images.service.image_status(request.name)
     if image is None or not image.id.endswith(request.id):
         return
     result.loaded.append(_describe(request.name, image, on_host=False))
-    if request.replaces:
-        await images.free(request.replaces)
 
 
 async def _held(images: ImageBackend, request: requests.Held, result: Result) -> None:

@@ -19,6 +19,7 @@ from typing import IO, Any
 
 import orjson
 
+from minik8s._images.layout import PACKED_LABEL
 from minik8s._images.platforms import ARCHITECTURES
 from minik8s.componentbase.host import statefile
 from minik8s.kubelet.images.host import PROGRAMS
@@ -116,17 +117,18 @@ def write(
         with file.open("rb") as source:
             shutil.copyfileobj(source, target)
         _pad(target, file.stat().st_size)
+    top_layer = f"sha256:{layer.hasher.hexdigest()}"
     config = orjson.dumps(
         {
             "architecture": ARCHITECTURES.get(platform.machine(), platform.machine()),
             "os": "linux",
-            "config": _inherit(base.config, settings),
-            "rootfs": {"type": "layers", "diff_ids": [*base.diff_ids, "sha256:" + layer.hasher.hexdigest()]},
+            "config": _inherit(base.config, settings, top_layer),
+            "rootfs": {"type": "layers", "diff_ids": [*base.diff_ids, top_layer]},
         }
     )
     if base.descriptors:
         top_entry = f"blobs/sha256/{layer.hasher.hexdigest()}"
-        own = {"mediaType": f"{_OCI}.layer.v1.tar", "digest": f"sha256:{layer.hasher.hexdigest()}", "size": layer.size}
+        own = {"mediaType": f"{_OCI}.layer.v1.tar", "digest": top_layer, "size": layer.size}
         documents = _oci_documents([name, *aliases], config, [*base.descriptors, own])
     else:
         top_entry = "layer.tar"
@@ -158,7 +160,7 @@ def _oci_documents(names: list[str], config: bytes, layers: list[Mapping[str, An
     return documents | {"index.json": orjson.dumps({"schemaVersion": 2, "manifests": entries})}
 
 
-def _inherit(inherited: Mapping[str, Any], settings: Settings) -> dict[str, Any]:
+def _inherit(inherited: Mapping[str, Any], settings: Settings, top_layer: str) -> dict[str, Any]:
     """Return the ``config`` section of an image. As in a Dockerfile, a new entrypoint drops the base's command."""
     own_variables = {variable.partition("=")[0] for variable in settings.env}
     variables = [variable for variable in inherited.get("Env") or () if variable.partition("=")[0] not in own_variables]
@@ -171,7 +173,7 @@ def _inherit(inherited: Mapping[str, Any], settings: Settings) -> dict[str, Any]
         "Env": [*variables, *settings.env],
         "WorkingDir": settings.working_dir or inherited.get("WorkingDir") or "",
         "User": settings.user or inherited.get("User") or "",
-        "Labels": labels or None,
+        "Labels": labels | {PACKED_LABEL: top_layer},
     }
 
 

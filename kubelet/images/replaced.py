@@ -1,7 +1,7 @@
-"""Frees the images of a Docker engine whose last tag a load, build or pull of ours has moved to another.
+"""Frees the images of a Docker engine that we made, once we have moved their last tag to another.
 
-The engine is the user's, so other untagged images are left alone. Ours get a tag below :data:`REPOSITORY`, which
-identifies them until their last container is gone.
+The engine is the user's, so any other image stays untagged, as after ``docker load``. Ours get a tag below
+:data:`REPOSITORY`, which identifies them until their last container is gone.
 """
 
 import logging
@@ -12,6 +12,7 @@ from typing import Any, Protocol
 from minik8s._images import layout
 from minik8s._images.references import try_parse
 from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
+from minik8s.kubelet.images import hostimage
 
 log = logging.getLogger(__name__)
 
@@ -24,20 +25,24 @@ class _Engine(Protocol):
 
 @asynccontextmanager
 async def replacing(engine: _Engine) -> AsyncIterator[list[str]]:
-    """Yield a list for the names that the block loads or pulls, and free the images that they named before."""
+    """Yield a list for the names that the block loads, and free the images of ours that they named before."""
     before = {entry["Id"]: _tags(entry) for entry in await engine.call("images")}
     names: list[str] = []
     yield names
     moved = _qualified(names)
-    for image_id in [image_id for image_id, tags in before.items() if _qualified(tags) & moved]:
-        await mark(engine, image_id)
+    for image_id, tags in before.items():
+        if _qualified(tags) & moved:
+            await _mark(engine, image_id, tags)
     await free(engine)
 
 
-async def mark(engine: _Engine, image_id: str) -> None:
-    """Leave an image whose tag we have moved to :func:`free`, unless it has another tag."""
+async def _mark(engine: _Engine, image_id: str, former_tags: list[str]) -> None:
+    """Leave an image whose tag we have moved to :func:`free`, if we made it and it has no other tag."""
     with suppress(NotFound, ImageNotFound):
-        if not _tags(await engine.call("inspect_image", image_id)):
+        details = await engine.call("inspect_image", image_id)
+        labels = (details.get("Config") or {}).get("Labels") or {}
+        is_packed = labels.get(layout.PACKED_LABEL, "") in (details["RootFS"].get("Layers") or [])[-1:]
+        if (is_packed or hostimage.NAME in former_tags) and not _tags(details):
             await engine.call("tag", image_id, REPOSITORY, image_id.removeprefix("sha256:")[:12])
 
 
@@ -59,7 +64,7 @@ async def _free(engine: _Engine, image_id: str, tags: list[str]) -> None:
         await _unmark(engine, marks)
     elif marks and not await engine.call("containers", all=True, filters={"ancestor": image_id}):
         try:
-            await engine.call("remove_image", image_id, force=True)  # a pulled image still has its digest as a name
+            await engine.call("remove_image", image_id, force=True)  # it may have several marks
         except RuntimeServiceError:  # another image is built on it, and takes it along when that goes
             await _unmark(engine, marks)
 

@@ -42,3 +42,5 @@ CLUSTER_LAYERS = f"{CLUSTER_STORE}/{LAYERS}"
 # In a Docker engine, the repositories of our own tags.
 REPLACED_REPOSITORY = "mk8s.local/replaced"  # the image has lost its name, and goes with its last container
 GUARD_REPOSITORY = "mk8s.local/rebuilding"  # a running build replaces the image, and may need its layers
+#: On an image that ``mk8s image build`` packed from a directory: its top layer, which one built on it does not have.
+PACKED_LABEL = "mk8s.local/packed-layer"

@@ -43,7 +43,6 @@ class List(NamedTuple):
 class Adopt(NamedTuple):
     name: str  # it counts as loaded if the engine has it already
     id: str = ""  # the id that it must have
-    replaces: str = ""  # the id of the image that had the name before, which is freed
 
 
 class Held(NamedTuple):

@@ -126,9 +126,7 @@ class DockerImages:
             if local is None:
                 raise hostimage.not_in_a_registry(image)
             return local.id
-        async with replaced.replacing(self._engine) as names:
-            await self._engine.pull(reference.name, reference.digest or reference.tag, auth)
-            names.append(image)
+        await self._engine.pull(reference.name, reference.digest or reference.tag, auth)
         return str((await self._engine.call("inspect_image", image))["Id"])
 
     async def remove_image(self, image: str) -> None:

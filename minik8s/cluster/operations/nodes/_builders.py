@@ -152,25 +152,23 @@ class Docker:
             raise ClusterError(f"{source} has become the name of another image")
 
     @contextlib.contextmanager
-    def replacing(self, old: LocalImage) -> Iterator[None]:
-        """After a block that may build another image under a name of ``old``, remove that if it has no name left.
+    def replacing(self, old: LocalImage, name: str) -> Iterator[None]:
+        """Give ``old`` a guard tag during a block that may build another image under its ``name``.
 
-        It has a guard tag meanwhile. Otherwise containerd's garbage collector may take its layers once the name has
-        moved, while the new image is being unpacked on them: the build then fails for lack of a parent snapshot.
+        Otherwise containerd's garbage collector may take its layers once the name has moved, while the new image is
+        being unpacked on them: the build then fails for lack of a parent snapshot.
         """
         guard = _guardtags.new()
         programs.run([self.program, "tag", old.id, guard])
         try:
             yield
         finally:
-            # Docker keeps the last tag of an image that a container uses. The kubelet or a later call removes this one.
-            mark = f"{REPLACED_REPOSITORY}:{old.id.removeprefix('sha256:')[:12]}"
-            programs.run([self.program, "tag", old.id, mark])
-            filters = [f"--filter=reference={each}" for each in (GUARD_REPOSITORY, REPLACED_REPOSITORY)]
-            listed = programs.run([self.program, "images", "--format={{.Repository}}:{{.Tag}}", *filters])
-            names = listed.output.split()
-            marks = [name for name in names if name.startswith(f"{REPLACED_REPOSITORY}:")]
-            programs.run([self.program, "rmi", guard, *filter(_guardtags.is_abandoned, names), *marks])
+            flags = ["--format={{.Repository}}:{{.Tag}}", f"--filter=reference={GUARD_REPOSITORY}"]
+            listed = programs.run([self.program, "images", *flags]).output.split()
+            for tag in (guard, *filter(_guardtags.is_abandoned, listed)):
+                # Removing an image's last tag deletes it. Moving the tag leaves it untagged, as `docker build` does.
+                if not programs.run([self.program, "tag", name, tag]).code:
+                    programs.run([self.program, "rmi", tag])
 
     def _output(self, *arguments: str) -> bytes:
         result = programs.run([self.program, *arguments], timeout=None)
@@ -190,12 +188,8 @@ class Podman(Docker):
         return True
 
     @contextlib.contextmanager
-    def replacing(self, old: LocalImage) -> Iterator[None]:
-        try:
-            yield
-        finally:  # the builder keeps an image that a container or another image needs
-            if (image := self.find(old.id)) and not image.names:
-                programs.run([self.program, "rmi", old.id])
+    def replacing(self, old: LocalImage, name: str) -> Iterator[None]:
+        yield  # it has no garbage collector
 
     def _write_layout(self, name: str, image: LocalImage, layout: Path) -> None:
         self._output("save", "--format=oci-dir", "--uncompressed", f"--output={layout}", name)

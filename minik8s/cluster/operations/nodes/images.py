@@ -225,7 +225,7 @@ def building(
 ) -> Iterator[int]:
     """Build a Dockerfile with the user's builder, which gets ``flags``, load the image, and yield an exit code.
 
-    The image that thereby loses its last name is removed from the builder after the block, since that can be slow.
+    The image that thereby loses its last name stays in the builder, which is the user's.
     """
     provider_of(home)  # fails before a long build if there is no such cluster
     if not _builders.installed():
@@ -236,10 +236,9 @@ def building(
     print(f"building with {builder.program}", *(f"({refusal})" for refusal in refusals), file=sys.stderr, flush=True)
     old = builder.find(tag)
     old = old if old and old.names else None  # a tag such as db may match an id
-    with builder.replacing(old) if old else contextlib.nullcontext():
+    with builder.replacing(old, tag) if old else contextlib.nullcontext():
         image = builder.build(context, tag, flags)
-        replaced = old.id if old and old.id != image.id else ""
-        if _adopt(home, requests.Adopt(tag, image.id, replaced), loaded):
+        if _adopt(home, requests.Adopt(tag, image.id), loaded):
             print(f"built {tag} in the engine of the cluster's nodes")
             yield 0
         else:

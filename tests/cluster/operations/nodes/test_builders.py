@@ -1,4 +1,4 @@
-"""A build gives the cluster its own image, whatever the builder and whoever else builds, and leaves no old one."""
+"""A build gives the cluster its own image, whatever the builder and whoever else builds, and deletes no old one."""
 
 import os
 import subprocess
@@ -25,7 +25,7 @@ def docker(*arguments):
 
 
 def tags():
-    return sorted(docker("images", "--format={{.Repository}}:{{.Tag}}"))
+    return sorted(docker("images", "--filter=dangling=false", "--format={{.Repository}}:{{.Tag}}"))
 
 
 @pytest.fixture(scope="module", params=[pytest.param(store, marks=ON_ENGINES) for store in ("containerd", "classic")])
@@ -139,9 +139,7 @@ def test_the_built_image_is_loaded_although_the_tag_moves_to_another(engine, pro
 def test_a_rebuild_removes_its_own_guard_and_abandoned_ones_but_no_other(engine, project):
     project.build("a", tag="a:1")
     project.build("b", tag="b:1")
-    of_last_release = f"{layout.REPLACED_REPOSITORY}:0123456789ab"
-    for left_over in (of_last_release, f"{layout.GUARD_REPOSITORY}:1-1-1"):
-        docker("tag", "b:1", left_over)
+    docker("tag", "b:1", f"{layout.GUARD_REPOSITORY}:1-1-1")
     with project.building("a2", tag="a:1"):
         [guard] = [tag for tag in tags() if tag.endswith(f"-{os.getpid()}")]
         project.build("b2", tag="b:1")
@@ -149,11 +147,20 @@ def test_a_rebuild_removes_its_own_guard_and_abandoned_ones_but_no_other(engine,
     assert tags() == ["a:1", "b:1"]
 
 
-def test_an_old_image_that_a_container_uses_is_left_to_the_kubelet(engine, project):
+def test_the_old_image_stays_in_the_builder_without_a_tag(engine, project):
     project.build("old")
-    docker("create", "--network=none", "shop:1", "/program")
+    [old] = docker("images", "--quiet", "--no-trunc", "shop:1")
     project.build("new")
-    assert [tag.partition(":")[0] for tag in tags()] == [layout.REPLACED_REPOSITORY, "shop"]
+    assert old in docker("images", "--quiet", "--no-trunc", "--filter=dangling=true")
+    assert tags() == ["shop:1"]
+
+
+def test_a_load_into_the_nodes_engine_keeps_the_users_image_of_that_name(engine, project):
+    Spec("shop", runtime="docker", endpoint=os.environ["DOCKER_HOST"]).save(project.home)
+    project.build("users")
+    [old] = docker("images", "--quiet", "--no-trunc", "shop:1")
+    assert images.run(project.home, "build", "--tag=shop:1", str(project.context)) == 0
+    assert old in docker("images", "--quiet", "--no-trunc", "--filter=dangling=true")
 
 
 def test_a_guard_is_abandoned_once_its_process_has_ended_or_a_day_has_passed():
