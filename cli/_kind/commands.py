@@ -114,8 +114,16 @@ def load_archives(options: Options) -> list[str]:
 def export_logs(options: Options) -> list[str]:
     provider = provider_of(selected_home(options))
     directory = options.words[0] if options.words else tempfile.mkdtemp()
+    marker = Path(directory, "kind-version.txt")
+    names = ["cluster", *(f"{component}.log" for component in provider.logged())]
+    taken = [name for name in names if os.path.lexists(Path(directory, name))]
+    if taken and not marker.exists():
+        raise ClusterError(
+            f"{directory} has {taken[0]}, and is no earlier export: name a new directory, as in "
+            f"kind export logs {shlex.quote(os.path.join(directory, 'logs'))} --name {_name(options)}"
+        )
     os.makedirs(directory, exist_ok=True)
-    Path(directory, "kind-version.txt").write_text(f"{_long_version()}\n")
+    marker.write_text(f"{_long_version()}\n")
     for component in provider.logged():
         with open(Path(directory, f"{component}.log"), "wb") as file:
             file.writelines(provider.log(component))

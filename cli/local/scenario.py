@@ -33,6 +33,8 @@ async def run(session: Session, options: ScenarioRunOptions) -> int:
         scenario = loader.load(options.words[0])
         target = Path(options.report or f"{scenario.name}-report.html")
         _check_writable(target, options.words[0])
+        if not options.report and target.exists() and not target.read_bytes().startswith(report.BEGINNING.encode()):
+            raise CliError(f"{target} is not a scenario's report: choose another file, or that one, with --report")
         await session.client.request("GET", "/version")  # an unreachable cluster fails here, with the usual advice
         return await _run(session, scenario, target, keep=options.keep)
     except ScenarioError as error:

@@ -19,6 +19,11 @@ td { white-space: nowrap } td:nth-child(2), th:nth-child(2) { text-align: left; 
 svg { width: 100% } text { font-size: 12px; fill: currentColor; opacity: .75 }
 .band { fill: #8881 } .grid { stroke: #8884 } footer { opacity: .75; font-size: 13px }
 """
+#: How every report begins.
+BEGINNING = (
+    '<!doctype html>\n<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">'
+    "<title>Scenario "
+)
 _COLUMNS = ("", "Step", "Took", "Pods started", "Pod start p50", "Pod start p99", "API call p99", "List p99")
 _METHOD = (
     "Pod start is the time from a pod's creation until a watch first shows it Ready. API calls are reads and writes of "
@@ -42,8 +47,7 @@ def render(result: Result) -> str:
     head = "".join(f"<th>{column}</th>" for column in _COLUMNS)
     rows = "".join(_row(number, step, result) for number, step in enumerate(result.steps, 1))
     return (
-        '<!doctype html>\n<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">'
-        f"<title>Scenario {escape(result.name)}</title><style>{_STYLE}</style><h1>Scenario {escape(result.name)}</h1>\n"
+        f"{BEGINNING}{escape(result.name)}</title><style>{_STYLE}</style><h1>Scenario {escape(result.name)}</h1>\n"
         f"<p>The run {summary}</p>\n<table><tr>{head}</tr>{rows}</table>\n"
         f"{_plots(result, end)}\n<footer>{_METHOD}</footer></html>\n"
     )

@@ -5,6 +5,7 @@ import contextlib
 import logging
 import os
 import re
+import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -159,9 +160,28 @@ def merge(target: Path, content: dict[str, Any]) -> None:
     """Add this cluster to the kubeconfig ``target`` and make it the current context, keeping all other entries."""
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _editing(target):
-        document = _with_entries(_read(target), content)
+        document = _read(target)
+        _require_own_entry(target, document, content["clusters"][0])
+        document = _with_entries(document, content)
         document["current-context"] = content["current-context"]
         _write_yaml(target, document)
+
+
+def _require_own_entry(path: Path, document: dict[str, Any], ours: dict[str, Any]) -> None:
+    """Raise ClusterError if a kubeconfig has another cluster under our name, as of another machine.
+
+    An entry with our address is that of a deleted predecessor, and one with our CA is ours at a former address.
+    """
+    for entry in document.get("clusters") or []:
+        theirs = entry["cluster"]
+        shared = [
+            key for key in ("server", "certificate-authority-data") if theirs.get(key) == ours["cluster"].get(key)
+        ]
+        if entry["name"] == ours["name"] and not shared:
+            raise ClusterError(
+                f"{ours['name']} in {path} is another cluster, at {theirs.get('server')}, so this one was not merged. "
+                f"To replace it, first run: mk8s config delete-cluster {ours['name']} --kubeconfig {shlex.quote(str(path))}"
+            )
 
 
 def reset(home: Home) -> None:
@@ -232,28 +252,29 @@ def forget(home: Home) -> None:
 
 
 def release_added(home: Home) -> list[str]:
-    """Before a purge, return the names of the cluster's kubeconfigs to which somebody added a cluster or a user.
+    """Before a purge, return the names of the cluster's kubeconfigs for which :func:`release` is true."""
+    names = ("kubeconfig", "kubeconfig-remote", "kubeconfig.damaged", "kubeconfig-remote.damaged")
+    return [name for name in names if release(home, home.path / name)]
 
-    Our own entries are removed from them. A file that cannot be parsed counts if it may hold others.
+
+def release(home: Home, file: Path) -> bool:
+    """Return whether somebody added a cluster or a user to one of the cluster's kubeconfigs, which then must stay.
+
+    Our own entries are removed from such a file. One that cannot be parsed counts if it may hold others.
     """
     ours = {f"mk8s-{home.name}", _own_cluster(home).get("name", "")} - {""}
-    added = []
-    for name in ("kubeconfig", "kubeconfig-remote", "kubeconfig.damaged", "kubeconfig-remote.damaged"):
-        file = home.path / name
-        if file.is_symlink() or not file.is_file():  # a purge keeps what is behind a link
-            continue
-        try:
-            if not _others(file, ours):
-                continue
-            with userfile.locked(file):
-                _write_yaml(file, _others(file, ours))
-        except ClusterError:
-            if not _may_hold_others(file.read_text(errors="replace"), ours):
-                continue
-        except OSError as error:
-            log.warning("the cluster's entries stay in %s: %s", file, error)
-        added.append(name)
-    return added
+    if file.is_symlink() or not file.is_file():  # what is behind a link stays anyway
+        return False
+    try:
+        if not _others(file, ours):
+            return False
+        with userfile.locked(file):
+            _write_yaml(file, _others(file, ours))
+    except ClusterError:
+        return _may_hold_others(file.read_text(errors="replace"), ours)
+    except OSError as error:
+        log.warning("the cluster's entries stay in %s: %s", file, error)
+    return True
 
 
 def _may_hold_others(damaged: str, ours: set[str]) -> bool:

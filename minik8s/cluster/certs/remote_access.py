@@ -16,11 +16,15 @@ def kubeconfig(home: Home, spec: Spec) -> Path | None:
     only.
     """
     file = home.path / "kubeconfig-remote"
-    if not spec.config.hosts:
-        file.unlink(missing_ok=True)
+    if not spec.config.hosts and not file.is_symlink() and not file.exists():
         return None
     from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
+
+    if not spec.config.hosts:
+        if not kubeconfig.release(home, file):
+            file.unlink()
+        return None
 
     server = spec.api_url(host=spec.config.hosts[0])
     kubeconfig.update(file, kubeconfig.render(kubeconfig.Access(spec.name, server, "admin", "admin"), Pki(home.pki)))

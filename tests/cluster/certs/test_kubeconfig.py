@@ -8,13 +8,14 @@ import pytest
 import yaml
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.certs import kubeconfig
+from minik8s.cluster.certs import kubeconfig, remote_access
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations.lifecycle.down import down
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import userfile
 from minik8s.kubeclient import Config
 
@@ -278,3 +279,28 @@ def test_a_kube_directory_of_root_does_not_stop_a_purge(pki, home, tmp_path, dir
             os._exit(1)
     assert os.waitpid(child, 0)[1] == 0
     assert "mk8s-demo" in path.read_text()
+
+
+def test_merge_replaces_a_predecessor_but_no_other_cluster_of_that_name(pki, tmp_path):
+    path = tmp_path / "config"
+    other = content(pki)
+    other["clusters"][0]["cluster"] = {"server": "https://far.example:6443", "certificate-authority-data": "b3RoZXI="}
+    kubeconfig.save(path, other)
+    with pytest.raises(ClusterError, match="mk8s config delete-cluster mk8s-demo"):
+        kubeconfig.merge(path, content(pki))
+    assert yaml.safe_load(path.read_text()) == other
+
+    other["clusters"][0]["cluster"]["server"] = "https://127.0.0.1:6443"
+    kubeconfig.save(path, other)
+    kubeconfig.merge(path, content(pki))
+    assert Config.load(str(path)).ca == pki.certificate("ca").read_bytes()
+
+
+@pytest.mark.parametrize("added", [[], [{"name": "work", "user": {"token": "t"}}]])
+def test_an_unneeded_remote_kubeconfig_stays_for_what_the_user_added(pki, tmp_path, added):
+    home = Home("demo", tmp_path)
+    home.create()
+    file = home.path / "kubeconfig-remote"
+    kubeconfig.save(file, content(pki) | {"users": content(pki)["users"] + added})
+    assert remote_access.kubeconfig(home, Spec("demo")) is None
+    assert (yaml.safe_load(file.read_text())["users"] if file.exists() else []) == added

@@ -7,7 +7,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import startwatch
 from minik8s.cluster.operations.lifecycle import _aftermath, down
-from minik8s.cluster.state import failure
+from minik8s.cluster.state import failure, inventory
 
 
 @pytest.mark.parametrize(
@@ -18,6 +18,7 @@ from minik8s.cluster.state import failure
         ("nothing", True, ClusterError, [{"discard": False, "purge": False}]),
         ("full disk", True, ClusterError, [{"discard": True, "purge": False}]),
         ("directory", False, ClusterError, [{"discard": True, "purge": False}]),
+        ("data", False, KeyboardInterrupt, [{"discard": False, "purge": False}]),
         ("damaged", True, ClusterError, [{"discard": False, "purge": False}]),
         ("stopped", False, ClusterError, [{"discard": False, "purge": False}]),
         ("stopped", True, KeyboardInterrupt, [{"discard": False, "purge": False}]),
@@ -29,6 +30,7 @@ def test_it_keeps_what_was_there_and_logs_that_explain_the_failure(monkeypatch, 
     startup = Mock(launched=launched, stored=Mock() if before in ("stopped", "damaged", "running") else None)
     start = Mock(startup=startup, is_usable=False, was_running=before == "running", had_directory=before != "nothing")
     monkeypatch.setattr(down, "abort_start", Mock())
+    monkeypatch.setattr(inventory, "has_data", lambda home: before == "data")
     monkeypatch.setattr(failure, "disk_hint", lambda home: "full" if before == "full disk" else "")
     monkeypatch.setattr(startwatch, "is_repairable", lambda provider: before == "stopped")
     start.diagnosis = Mock(repair_advice=str)

@@ -22,7 +22,7 @@ from minik8s.cluster.host.networking import _podroutes, edge, firewall, halfclos
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin
-from minik8s.componentbase.host import programs, system
+from minik8s.componentbase.host import programs, roots, system
 from minik8s.componentbase.linux import netns, nftables, nftprogram, xtables
 from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.linux.privileges import has_root
@@ -229,7 +229,7 @@ def is_taken(spec: Spec, owner: str) -> bool:
 def reserved_slots() -> set[int]:
     """Return the subnet numbers reserved by existing clusters, running or not, in any ``MK8S_HOME``."""
     links = _RESERVATIONS.iterdir() if _RESERVATIONS.is_dir() else ()
-    return {int(link.name) for link in links if (link / "cluster.json").exists()}
+    return {int(link.name) for link in links if roots.has_spec(link)}
 
 
 def reserve(slot: int, owner: str) -> None:
@@ -237,7 +237,7 @@ def reserve(slot: int, owner: str) -> None:
     _RESERVATIONS.mkdir(mode=0o700, exist_ok=True)
     release(owner)
     for link in list(_RESERVATIONS.iterdir()):
-        if link.name == str(slot) or not (link / "cluster.json").exists():
+        if link.name == str(slot) or not roots.has_spec(link):
             link.unlink()
     (_RESERVATIONS / str(slot)).symlink_to(owner)
 

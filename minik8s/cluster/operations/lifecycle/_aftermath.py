@@ -8,7 +8,7 @@ from minik8s.cluster.operations._phases.start import Start
 from minik8s.cluster.operations.health import startwatch
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.providers.interface import Diagnosis
-from minik8s.cluster.state import failure
+from minik8s.cluster.state import failure, inventory
 from minik8s.cluster.state.variants import Joined
 
 
@@ -90,7 +90,8 @@ def _repair_advice(provider: Diagnosis, *, was_running: bool) -> str:
 def _before(start: Start) -> Before:
     if start.was_running:
         return Before.RUNNING
-    if start.startup.stored:
+    # Data stay in a directory that was there before, so their spec must stay too.
+    if start.startup.stored or (start.had_directory and inventory.has_data(start.startup.home)):
         return Before.STOPPED
     return Before.DIRECTORY if start.had_directory else Before.NOTHING
 

@@ -14,6 +14,7 @@ from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Node
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
+from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, flock, root
 from minik8s.componentbase.host import statefile
 
@@ -54,7 +55,7 @@ class KindCluster(ClusterConfigFile):
         home.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Or the second of two commands could fail, and remove the first one's cluster.
         with flock(home.path.parent / f".{home.name}.kind.lock", lambda: None):
-            if home.exists():
+            if home.exists() or inventory.has_data(home):
                 raise ClusterError(f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}')
             options = UpOptions(home.name, provider=provider or None)
             options.config.kind = {"name": self.name, "directory": home.name}
