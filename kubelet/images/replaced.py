@@ -1,6 +1,6 @@
 """Frees the images of a Docker engine that we made, once we have moved their last tag to another.
 
-The engine is the user's, so any other image stays untagged, as after ``docker load``. Ours get a tag below
+The engine is the user's, so any other image is left to it, as after ``docker load``. Ours get a tag below
 :data:`REPOSITORY`, which identifies them until their last container is gone.
 """
 

@@ -89,7 +89,8 @@ def test_nodes_keep_their_own_files_and_leave_the_machines_alone(mine: Running, 
     changed = on(mine, "node-1", "grep -l -e --v=2 -e '# mine' /etc/kubernetes/manifests/*").stdout
     assert changed.split() == ["/etc/kubernetes/manifests/kube-controller-manager.yaml", SCHEDULER]
 
-    mine.mk8s("node", "remove", "node-2", "--name", mine.name)
+    assert str(host_path) in mine.mk8s("node", "remove", "node-2", "--name", mine.name, check=False).stderr
+    mine.mk8s("node", "remove", "node-2", "--force", "--name", mine.name)
     assert not (mine.home.path / "nodefs/node-2").exists()
     mine.down("--purge")
     assert not any(path.exists() for path in (*pins, mine.home.path))

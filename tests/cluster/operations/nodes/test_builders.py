@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from minik8s._images import layout
+from minik8s._images import layout, requests
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.nodes import _builders, _guardtags, images
 from minik8s.cluster.state.home import Home
@@ -155,12 +155,19 @@ def test_the_old_image_stays_in_the_builder_without_a_tag(engine, project):
     assert tags() == ["shop:1"]
 
 
+# With containerd's store, Docker's own load drops the old image.
+@pytest.mark.parametrize("running_engine", [pytest.param("classic", marks=ON_ENGINES)], indirect=True)
 def test_a_load_into_the_nodes_engine_keeps_the_users_image_of_that_name(engine, project):
     Spec("shop", runtime="docker", endpoint=os.environ["DOCKER_HOST"]).save(project.home)
     project.build("users")
     [old] = docker("images", "--quiet", "--no-trunc", "shop:1")
-    assert images.run(project.home, "build", "--tag=shop:1", str(project.context)) == 0
+    packed = []
+    for edit in ("first", "second"):
+        (project.context / "file").write_text(edit)
+        assert images.submit(project.home, requests.Build(str(project.context), "shop:1")) == 0
+        packed += docker("images", "--quiet", "--no-trunc", "shop:1")
     assert old in docker("images", "--quiet", "--no-trunc", "--filter=dangling=true")
+    assert packed[0] not in docker("images", "--quiet", "--no-trunc", "--all"), "one of ours is freed"
 
 
 def test_a_guard_is_abandoned_once_its_process_has_ended_or_a_day_has_passed():

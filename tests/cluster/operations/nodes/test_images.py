@@ -77,7 +77,7 @@ def test_missing_image_or_file_is_reported(home: Home, what: str, complaint: str
 
 @pytest.mark.docker
 @pytest.mark.long
-def test_the_engine_that_runs_the_pods_needs_no_copy_and_keeps_no_old_build(tmp_path, monkeypatch, capfd) -> None:
+def test_the_engine_that_runs_the_pods_needs_no_copy_and_keeps_the_old_build(tmp_path, monkeypatch, capfd) -> None:
     home = Home("shop", tmp_path)
     home.create()
     (tmp_path / "app").mkdir()
@@ -93,7 +93,7 @@ def test_the_engine_that_runs_the_pods_needs_no_copy_and_keeps_no_old_build(tmp_
                 assert code == 0
         assert "built shop:1 in the engine" in capfd.readouterr().out
         listed = subprocess.check_output(["docker", "images", "--quiet", "--all", "--no-trunc"], text=True)
-        assert listed.split() == loaded[1].digests[:1] != loaded[0].digests[:1]
+        assert sorted(listed.split()) == sorted(image.digests[0] for image in loaded)
         assert images.load(home, "shop:1") == 0
         assert "use this engine and have it already" in capfd.readouterr().out
 
