@@ -32,7 +32,7 @@ from minik8s.kubelet.probes.manager import ProbeManager
 
 log = logging.getLogger(__name__)
 
-_PERSISTENT_KINDS = ("persistentVolumeClaim", "ephemeral", "hostPath")
+_PERSISTENT_KINDS = {"persistentVolumeClaim", "ephemeral", "hostPath"}
 
 
 @runtime_checkable
@@ -180,7 +180,9 @@ class FreezeServer:
 
 
 def _may_write(pod: v1.Pod) -> bool:
-    """Return whether a pod has a kind of volume that a backup may hold. The store has a snapshot of its own."""
-    if spec.is_static(pod) and meta.labels(pod).get("tier") == "control-plane":
+    """Return whether a pod can write to a kind of volume that a backup may hold."""
+    if spec.is_static(pod) and meta.labels(pod).get("tier") == "control-plane":  # the store has its own snapshot
         return False
-    return any(kind in volume for volume in pod["spec"].get("volumes") or () for kind in _PERSISTENT_KINDS)
+    names = {volume["name"] for volume in pod["spec"].get("volumes") or () if volume.keys() & _PERSISTENT_KINDS}
+    mounts = [mount for container in spec.every_container(pod) for mount in container.get("volumeMounts") or ()]
+    return any(mount["name"] in names and not mount.get("readOnly") for mount in mounts)

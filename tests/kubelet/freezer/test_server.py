@@ -28,10 +28,14 @@ def volume(tmp_path):
     return tmp_path / "volumes/one"
 
 
-async def run_pod(node, name, path, *, read_only=False, **container):
+async def create_pod(node, name, path, *, read_only=False, **container):
     mounts = [{"name": "v", "mountPath": "/data", "readOnly": read_only}]
     volumes = [{"name": "v", "hostPath": {"path": str(path)}}]
     await node.create(name, {"name": name, "volumeMounts": mounts, **container}, volumes=volumes)
+
+
+async def run_pod(node, name, path, **options):
+    await create_pod(node, name, path, **options)
     await node.running(name)
     return node.runtime.find(name).id
 
@@ -57,6 +61,14 @@ async def test_only_writers_are_frozen_and_they_thaw_when_the_client_vanishes(no
     assert paused == writers
     writer.transport.abort()
     await node.until("all have thawed", lambda: not paused)
+
+
+async def test_a_pods_own_files_do_not_make_it_a_writer_on_a_node_that_is_saved_whole(node, paused, volume):
+    kubelet = await node.start()
+    await run_pod(node, "dns", volume, read_only=True)
+    reply, _, writer = await freeze(node, kubelet.layout.root)
+    writer.close()
+    assert reply == {"frozen": []}
 
 
 async def test_a_frozen_container_is_neither_probed_nor_killed_for_a_probe_under_way(node, paused, volume):
@@ -97,7 +109,7 @@ async def test_no_writer_starts_or_stops_before_the_thaw(node, paused, volume):
     await run_pod(node, "old", volume)
     _, _, writer = await freeze(node, volume)
     await node.delete("old")
-    await node.create("new", {"name": "new"}, volumes=[{"name": "v", "hostPath": {"path": str(volume)}}])
+    await create_pod(node, "new", volume)
     await node.create("later")
     await node.running("later")
     assert (node.runtime.find("new"), node.runtime.asked("stop_container")) == (None, [])

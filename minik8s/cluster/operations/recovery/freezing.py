@@ -1,6 +1,6 @@
 """Has the kubelets freeze the pods that can write to the volumes of a backup, so that it is of one moment.
 
-:mod:`kubelet.freezer.server` describes the protocol. A kubelet thaws its pods when the connection ends, however it does.
+:mod:`kubelet.freezer.server` describes the protocol. A kubelet thaws its pods once the connection has ended.
 """
 
 import contextlib
