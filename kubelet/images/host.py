@@ -2,7 +2,7 @@
 
 The program directories (:data:`PROGRAMS`) are the host's, mounted read-only. The rest is generated: the usual empty
 directories, and an ``/etc`` with what programs need to start (loader cache, certificates, time zone, user names).
-Only world-readable files are copied; home directories, keys, settings and data need a hostPath.
+The image has only world-readable files; home directories, keys, settings and data need a hostPath.
 """
 
 import contextlib
@@ -12,8 +12,10 @@ import shutil
 import stat
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
+from minik8s._images import imagecache
 from minik8s.componentbase.host import statefile
 
 #: ``uname -m`` -> OCI's name
@@ -81,6 +83,15 @@ def programs(root: Path = Path("/")) -> list[str]:
             continue
         directories.append(f"/{name}")
     return directories
+
+
+@cache
+def listings_directory(state_directory: str) -> str:
+    """Return where to keep what is known of the private files in :func:`programs`.
+
+    Finding them all takes seconds, so a user's clusters share that. If they share nothing, it is ``state_directory``.
+    """
+    return str(imagecache.usable() or state_directory)
 
 
 def contents(root: Path = Path("/")) -> dict[str, Entry]:

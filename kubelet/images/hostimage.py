@@ -124,7 +124,7 @@ def _shadowing(source: Path, destination: str, programs: list[str]) -> Iterator[
     """
     for entry in os.scandir(source):
         path = posixpath.join(destination, entry.name)
-        if not _within(path, programs):
+        if not within(path, programs):
             continue
         if entry.is_dir(follow_symlinks=False) and os.path.isdir(path) and not os.path.islink(path):
             yield from _shadowing(Path(entry.path), path, programs)
@@ -179,19 +179,19 @@ def program_mounts(volumes: Iterable[Mount], excluded: Iterable[str], *, recursi
     """
     programs = host.programs()
     hidden = list(excluded)
-    targets = [_resolve(posixpath.join("/", volume.container_path.lstrip("/"))) for volume in volumes]
+    targets = mount_targets(volumes)
     holes = [*hidden, *(target for target in targets if not os.path.exists(target))]
 
     def binds(path: str) -> Iterator[Mount]:
         source = os.path.realpath(path)  # a link can only be mounted as what it points to
-        is_covered = _within(path, targets) or _within(path, hidden) or _within(source, hidden)
-        if is_covered or not _within(source, programs):
+        is_covered = within(path, targets) or within(path, hidden) or within(source, hidden)
+        if is_covered or not within(source, programs):
             return
-        if source == path and os.path.isdir(path) and any(_within(hole, [path]) for hole in holes):
+        if source == path and os.path.isdir(path) and any(within(hole, [path]) for hole in holes):
             for name in sorted(os.listdir(path)):
                 yield from binds(f"{path}/{name}")
             return
-        exposes_hidden = any(_within(hidden_path, [source]) for hidden_path in hidden)
+        exposes_hidden = any(within(hidden_path, [source]) for hidden_path in hidden)
         if (os.path.isdir(source) or os.path.isfile(source)) and not exposes_hidden:
             yield Mount(path, source, readonly=True, recursive_read_only=recursive)
 
@@ -201,11 +201,16 @@ def program_mounts(volumes: Iterable[Mount], excluded: Iterable[str], *, recursi
     return list(mounts.values())
 
 
+def mount_targets(volumes: Iterable[Mount]) -> list[str]:
+    """Return where these volumes end up in a container that has the machine's programs."""
+    return [_resolve(posixpath.join("/", volume.container_path.lstrip("/"))) for volume in volumes]
+
+
 def _resolve(path: str) -> str:
     """Follow the machine's links for a path in a program directory, such as ``/bin/x`` to ``/usr/bin/x``."""
     path = posixpath.normpath(path)
     return os.path.realpath(path) if path.split("/")[1] in host.PROGRAMS else path
 
 
-def _within(path: str, folders: Iterable[str]) -> bool:
+def within(path: str, folders: Iterable[str]) -> bool:
     return any(path == directory or path.startswith(f"{directory.rstrip('/')}/") for directory in folders)

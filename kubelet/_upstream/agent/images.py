@@ -11,6 +11,7 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.net import asgi
+from minik8s.kubelet.cri import hostprograms
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.places import cluster_directories
 from minik8s.kubelet.cri.remote.connection import Connection
@@ -56,9 +57,8 @@ class LocalImages:
         if program_paths is None:
             return []
         hidden = cluster_directories(str(self._paths.home.parent))
-        mounts = hostimage.program_mounts(
-            [Mount(target, "") for target in targets], [*program_paths, *hidden], recursive=False
-        )
+        volumes = [Mount(target, "") for target in targets]
+        mounts = await hostprograms.mounts(volumes, [*program_paths, *hidden], self._paths.home, recursive=False)
         return [
             {"destination": mount.container_path, "source": mount.host_path, "type": "bind", "options": ["bind", "ro"]}
             for mount in mounts

@@ -12,7 +12,7 @@ import orjson
 
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet import _containerized, criapi
-from minik8s.kubelet.cri import cdi
+from minik8s.kubelet.cri import cdi, hostprograms
 from minik8s.kubelet.cri.docker import objects, sessions
 from minik8s.kubelet.cri.docker._containers import Containers
 from minik8s.kubelet.cri.docker._pauseimages import PauseImages
@@ -203,7 +203,8 @@ class DockerRuntime:
         programs = []
         if own_paths is not None:
             recursive = self._engine.recursive_read_only
-            programs = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)
+            excluded = [*own_paths, *self._hide]
+            programs = await hostprograms.mounts(config.mounts, excluded, self._state_dir, recursive=recursive)
         if config.image in hostimage.NAMES and not config.command and not config.args:
             config = replace(config, args=["/bin/sh"])  # a stand-in image has another default
 

@@ -16,6 +16,7 @@ A launch spec holds only builtin types, because it is sent with ``marshal``. The
     layers              the directory that holds image layers
     lower               the image's layers, relative to ``layers``
     programs            host directories, such as /usr, that are mounted as part of the image
+    listings            the directory for what is known of their private files
     hide                paths to hide from the container
     folder              the private folder of a plain process, which is its home and temporary directory
     landlock            (path, rights) for all that a plain process may use; empty if it is not confined
@@ -58,6 +59,7 @@ from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.shim import landlock, users
 from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
+from minik8s.kubelet.images.host import listings_directory
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SHM_SIZE = 64 << 20  # Docker's and containerd's default
@@ -309,6 +311,7 @@ def container_spec(
         "layers": image.layers,
         "lower": list(image.lower),
         "programs": list(image.programs),
+        "listings": listings_directory(str(Path(directory).parents[1])) if image.programs else "",
         "hide": hide if image.is_host or image.on_host else [],
         "folder": folder,
         "landlock": plain.rules(folder, hide, readonly=security.readonly_rootfs) if is_confined else [],

@@ -15,7 +15,7 @@ from minik8s.componentbase import wait
 from minik8s.componentbase.linux import cgroups, syscalls
 from minik8s.componentbase.linux.privileges import has_root, other_users
 from minik8s.kubelet import criapi, sysctls
-from minik8s.kubelet.cri import cdi
+from minik8s.kubelet.cri import cdi, hostprograms
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
@@ -30,7 +30,6 @@ from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
 from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.criapi import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
-from minik8s.kubelet.images import hostimage
 
 logger = logging.getLogger(__name__)
 
@@ -322,7 +321,8 @@ class RemoteRuntime:
         program_mounts = []
         if own_paths is not None:
             recursive = self._features.recursive_read_only_mounts
-            program_mounts = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)
+            excluded = [*own_paths, *self._hide]
+            program_mounts = await hostprograms.mounts(config.mounts, excluded, self._state_dir, recursive=recursive)
 
         async def create(mounts: list[criapi.Mount]) -> str:
             final_config = replace(config, mounts=[*program_mounts, *mounts])

@@ -1,5 +1,5 @@
-"""Adds an image's files and mount points below the host's program directories (such as ``/usr``), which containers
-based on ``mk8s.local/host`` get as read-only bind mounts.
+"""Prepares the host's program directories (such as ``/usr``), which containers based on ``mk8s.local/host`` get as
+read-only bind mounts: withholds their private files, and adds an image's files and mount points.
 
 Such a bind mount hides what the image's own layers have there, and nothing can be created in it. So each directory
 that needs an addition is covered by a read-only overlay of the layers on the host's directory. The deepest such
@@ -9,15 +9,83 @@ that has any.
 
 from __future__ import annotations
 
+import _socket
 import posix
 import stat
-from posixpath import join, normpath, split
+from posixpath import isfile, join, normpath, split
 
-from . import paths, syscalls
+from . import paths, private, syscalls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
+
+_WALL = 0x40000000  # for waitpid: also a child that sends no SIGCHLD
+
+
+def disown(trees: dict[str, int]) -> set[str]:
+    """Give the files of these detached mounts no owner, and return the paths of the mounts for which that works.
+
+    Nobody has a capability over a file without an owner, so even root gets only what its mode gives to others. That
+    also holds for files that appear later. It takes root, and a file system that can map ids, unlike overlayfs.
+    """
+    disowned: set[str] = set()
+    if not trees or not _can_overlay_mapped_mounts():
+        return disowned
+    try:
+        users = _namespace_without_owners()
+    except OSError:  # this machine has turned user namespaces off
+        return disowned
+    for path, tree in trees.items():
+        try:
+            syscalls.map_users(tree, users)
+            disowned.add(path)
+        except OSError:  # private_paths covers it
+            continue
+    posix.close(users)
+    return disowned
+
+
+def _can_overlay_mapped_mounts() -> bool:
+    major, minor = posix.uname().release.replace("-", ".").split(".")[:2]
+    return (int(major), int(minor)) >= (5, 19)
+
+
+def _namespace_without_owners() -> int:
+    """Return a descriptor of a new user namespace that maps only an id which no file has."""
+    ours, theirs = _socket.socketpair()
+    holder = syscalls.clone(syscalls.CLONE_NEWUSER)
+    if not holder:
+        try:
+            ours.close()
+            theirs.send(posix.readlink(b"/proc/self"))  # /proc is of another PID namespace than ``holder``
+            theirs.recv(1)
+        finally:
+            posix._exit(0)
+    theirs.close()
+    try:
+        directory = f"/proc/{ours.recv(32).decode()}"
+        for name in ("uid_map", "gid_map"):
+            with open(f"{directory}/{name}", "wb", buffering=0) as file:
+                file.write(b"4294967294 4294967294 1")
+        return posix.open(f"{directory}/ns/user", posix.O_RDONLY | posix.O_CLOEXEC)
+    finally:
+        ours.close()
+        posix.waitpid(holder, _WALL)
+
+
+def private_paths(spec: dict[str, Any], disowned: set[str]) -> list[str]:
+    """Return the paths to mask: the private ones in the program directories that are not ``disowned``.
+
+    Where the image has a file of its own, that covers the host's.
+    """
+    roots = [path for path in spec["programs"] if path not in disowned]
+    if roots and spec["mode"] == "user":
+        # The pod has only its user's rights. That user's files are not among the distribution's.
+        roots = [path for path in roots if posix.access(path, posix.W_OK)] + [private.LOCAL]
+    layers = [join(spec["layers"], name) for name in spec["lower"]]
+    found = private.find(roots, spec["listings"])
+    return [path for path in found if not any(isfile(layer + path) for layer in layers)]
 
 
 def merge(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> None:

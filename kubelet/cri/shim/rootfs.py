@@ -49,6 +49,7 @@ class Sources:
     calling process's mount namespace private. Create it first thing in a new mount namespace.
 
     ``volumes`` and ``programs`` (host directories such as ``/usr``) are keyed by their path in the container.
+    ``private`` has the paths in ``programs`` that must be masked.
     """
 
     root = -1  # the finished overlay, for a pod with users of its own
@@ -66,6 +67,8 @@ class Sources:
         if recursive:
             for tree in self.programs.values():
                 syscalls.make_readonly(tree, recursive=True)
+        self.disowned = programs.disown(self.programs) if spec["mode"] == "root" else set()
+        self.private = programs.private_paths(spec, self.disowned)
 
 
 def _clone_volumes(spec: dict[str, Any], wanted: str) -> Trees:
@@ -102,8 +105,13 @@ def build(
     dev = _dev.create(root, spec, shm, note)
     null = paths.beneath(dev, "null")  # opened now, since a volume may cover it
     _dev.reopen_stdin(null)
+    _mask_private(root, sources.private, [normpath(mount[1]) for mount in spec["mounts"]], null)
     for path in spec["hide"]:
-        _mounts.mask(root, path, null, "size=4k,mode=000")
+        try:
+            _mounts.mask(root, path, null, "size=4k,mode=000")
+        except PermissionError:
+            if not any(path.startswith(directory + "/") for directory in sources.disowned):  # else nobody gets there
+                raise
     for _, target, readonly, propagation, _ in sorted(spec["mounts"], key=lambda m: _depth(m[1])):
         if target in spec["recursive_readonly"]:
             syscalls.make_readonly(sources.volumes[target], recursive=True)
@@ -117,6 +125,18 @@ def build(
         _mounts.mask(root, path, null, "size=0")
     enter(root)
     return (uid, gid, groups), console
+
+
+def _mask_private(root: str, private: list[str], targets: list[str], null: int) -> None:
+    """Mask the host's ``private`` paths. A directory with one of the mount ``targets`` in it has to stay writable."""
+    for path in private:
+        try:
+            if any(target.startswith(path + "/") for target in targets):
+                mount("tmpfs", inside(root, path), "tmpfs", MS_NODEV, "size=64k,mode=755")
+            else:
+                _mounts.mask(root, path, null, "size=4k,mode=755")
+        except FileNotFoundError:  # it has just been removed
+            continue
 
 
 def _depth(path: str) -> int:

@@ -165,9 +165,14 @@ def clone_sibling(flags: int) -> int:
     This is a raw clone that skips Python's after-fork hooks: use it only in single-threaded processes that exec
     soon.
     """
+    return clone(flags | CLONE_PARENT | SIGCHLD)
+
+
+def clone(flags: int) -> int:
+    """As :func:`clone_sibling`, with only these flags. Without ``SIGCHLD``, the child's exit sends no signal."""
     none = ctypes.c_long(0)
     number = ctypes.c_long(_machine_number(_CLONE))
-    result = _syscall(number, ctypes.c_long(flags | CLONE_PARENT | SIGCHLD), none, none, none, none)
+    result = _syscall(number, ctypes.c_long(flags), none, none, none, none)
     return _check(result, f"clone({flags:#x})")
 
 

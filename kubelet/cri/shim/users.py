@@ -104,7 +104,8 @@ def sources(spec: dict[str, Any], note: Callable[[str], None]) -> rootfs.Sources
     users = posix.open(f"/proc/{spec['sandbox']}/ns/user", posix.O_RDONLY | posix.O_CLOEXEC)
     prepared = rootfs.Sources(spec)
     names = {target: source for source, target, *_ in spec["mounts"]}
-    for mount_point, tree in (*prepared.volumes.items(), *prepared.programs.items()):
+    owned = {path: tree for path, tree in prepared.programs.items() if path not in prepared.disowned}
+    for mount_point, tree in (*prepared.volumes.items(), *owned.items()):
         _map(tree, users, names.get(mount_point, mount_point))
     layer_directories = set()
     for directory, lower, *_ in ((spec["layers"], spec["lower"]), *spec["images"].values()):

@@ -1,0 +1,76 @@
+"""``mk8s.local/host`` has only the files that every user of the machine may read."""
+
+import os
+import time
+from pathlib import Path
+
+import pytest
+
+from minik8s.kubelet.cri import hostprograms
+from minik8s.kubelet.cri.shim import private
+from minik8s.kubelet.criapi import Mount
+from minik8s.kubelet.images import host
+
+pytestmark = pytest.mark.linux
+
+
+def write(path: Path, mode: int) -> None:
+    path.write_text(f"{path.name}\n")
+    path.chmod(mode)
+
+
+@pytest.fixture
+def usr(tmp_path, monkeypatch):
+    """A program directory with a public file, a private one, and a private directory."""
+    usr = tmp_path / "usr"
+    for name, mode in (("", 0o755), ("etc", 0o755), ("data", 0o750)):
+        (usr / name).mkdir()
+        (usr / name).chmod(mode)
+    for name, mode in (("etc/public", 0o644), ("etc/key", 0o640), ("data/table", 0o644)):
+        write(usr / name, mode)
+    (usr / "link").symlink_to("etc/key")
+    (usr / "settings").symlink_to("etc")
+    monkeypatch.setattr(private, "LOCAL", str(usr))
+    monkeypatch.setattr(host, "programs", lambda: [str(usr)])
+    monkeypatch.setattr(host, "listings_directory", lambda directory: directory)
+    return usr
+
+
+def found(usr: Path) -> list[str]:
+    return [os.path.relpath(path, usr) for path in private.find([str(usr)], str(usr.parent))]
+
+
+def test_a_later_search_finds_new_files_and_new_modes(usr):
+    assert found(usr) == ["data", "etc/key"]
+    write(usr / "etc/later", 0o600)
+    assert found(usr) == ["data", "etc/key", "etc/later"]
+    (usr / "etc/public").chmod(0o600)
+    (usr / "etc/key").chmod(0o644)
+    assert found(usr) == ["data", "etc/later", "etc/public"]
+
+
+def test_the_distributions_files_are_listed_once_a_day(usr, monkeypatch):
+    monkeypatch.setattr(private, "LOCAL", "/nowhere")
+    listed = []
+    list_directory = private._list
+    monkeypatch.setattr(private, "_list", lambda path: listed.append(path) or list_directory(path))
+    assert found(usr) == found(usr) == ["data", "etc/key"]
+    assert len(listed) == 2
+    tomorrow = time.time() + 25 * 3600
+    monkeypatch.setattr(time, "time", lambda: tomorrow)
+    assert found(usr) == ["data", "etc/key"]
+    assert len(listed) == 4
+
+
+@pytest.mark.parametrize(
+    ("volume", "expected"),
+    [
+        (None, {".": "usr", "data": "empty-directory", "etc/key": "empty-file"}),
+        ("data", {".": "usr", "etc/key": "empty-file"}),
+        ("data/table", {"etc": "etc", "settings": "etc", "etc/key": "empty-file", "settings/key": "empty-file"}),
+    ],
+)
+async def test_an_engine_gets_mounts_that_cover_private_files_also_behind_links(usr, volume, expected):
+    volumes = [Mount(str(usr / volume), "/volume")] if volume else []
+    mounts = await hostprograms.mounts(volumes, [], usr.parent, recursive=False)
+    assert {os.path.relpath(each.container_path, usr): Path(each.host_path).name for each in mounts} == expected
