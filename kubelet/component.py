@@ -32,13 +32,14 @@ from minik8s.kubelet._freshnode import FreshNodePods
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
+from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.criapi import ImageService, LogLimits, ReportsFeatures, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.events import node_reference
 from minik8s.kubelet.eviction.manager import EvictionManager
 from minik8s.kubelet.freezer.server import FreezeServer
-from minik8s.kubelet.images import loopback_registry
+from minik8s.kubelet.images import loopback_registry, pullrecords
 from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
@@ -323,6 +324,12 @@ class Kubelet:
             kubeconfig=self.options.network_credential,
         )
 
+    def _new_pull_records(self) -> pullrecords.PullRecords | None:
+        options = self.options
+        engine = "" if options.runtime_endpoint.startswith("native") else options.runtime_endpoint
+        directory = pullrecords.directory(options.image_dir or default_store(options.root_dir), engine)
+        return pullrecords.PullRecords(directory) if directory and self.layout.on_disk else None
+
     def _new_policy_wait(self) -> PolicyWait:
         options = self.options
         is_ours = options.network_policies_enforced and not (options.disable_default_cni or options.cni_conf_dir)
@@ -339,7 +346,7 @@ class Kubelet:
         configs = ConfigBuilder(settings, cache, self.references, self.volumes, self.services.list, record_event)
         hooks = HandlerRunner(runtime, cache)
         stopper = ContainerStopper(runtime, cache, hooks, layout, record_event)
-        images = ImageManager(self.images)
+        images = ImageManager(self.images, self._new_pull_records())
         starter = ContainerStarter(
             runtime, cache, layout, images, configs, hooks, stopper, record_event, self._device_plugins.attach
         )

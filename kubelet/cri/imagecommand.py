@@ -28,7 +28,7 @@ from minik8s.kubelet.cri._build import baselayers, dockerignore, thinarchives
 from minik8s.kubelet.cri.native.images import HOST_PREFIX, NativeImages, RuntimeMode, with_tag
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
-from minik8s.kubelet.images import folder, hostimage, progress, replaced
+from minik8s.kubelet.images import folder, hostimage, progress, pullrecords, replaced
 from minik8s.kubelet.images.host import PROGRAMS
 
 _LATEST = (
@@ -485,6 +485,16 @@ async def _ls(images: ImageBackend, request: requests.List, result: Result) -> N
     await images.verify([name for name, _, _ in rows[1:]])
 
 
+async def _open_to_all(images: ImageBackend, target: Target, request: Request, result: Result) -> None:
+    """Let every pod use the images that the user has brought, even if a pod had pulled them with its secret."""
+    names = request.names if isinstance(request, requests.Pull) else [loaded.name for loaded in result.loaded]
+    directory = pullrecords.directory(target.store, target.engine)
+    if directory and directory.exists():
+        for name in names:
+            if image := await images.service.image_status(name):
+                pullrecords.PullRecords(directory).open_to_all(name, image)
+
+
 def _explain(error: Exception, store: str) -> str:
     """Return an error's message. For a full disk, it names the folder and the remedy."""
     directory = Path(store or tempfile.gettempdir())
@@ -507,6 +517,7 @@ def _execute(target: Target, request: Request, result: Result, result_file: str 
         await images.start()
         try:
             await _HANDLERS[type(request)](images, request, result)
+            await _open_to_all(images, target, request, result)
         finally:
             await images.close()
             if result_file:

@@ -7,9 +7,10 @@ import asyncio
 import base64
 import errno
 import logging
-from collections.abc import AsyncIterator, Callable, Iterable
+import time
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
-from typing import Any
+from typing import Any, NamedTuple
 
 import orjson
 
@@ -23,7 +24,8 @@ from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import failures
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
-from minik8s.kubelet.images import keyring, progress
+from minik8s.kubelet.images import keyring, progress, pullrecords
+from minik8s.kubelet.images.pullrecords import PullRecords
 from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
 
 log = logging.getLogger(__name__)
@@ -39,6 +41,13 @@ _PULL_POLICY_HINT = (
     "; this node has an image of that name: imagePullPolicy: IfNotPresent uses it (the default for latest is Always)"
 )
 _PROGRESS_SECONDS = 0.9  # just under the interval of the pod worker's status reports
+
+
+class _Login(NamedTuple):
+    """A credential to pull with, and the grants of the secrets that have it. The node's own has none."""
+
+    credential: keyring.Credential | None
+    grants: frozenset[str] = frozenset()
 
 
 def check_name(image: str) -> Reference:
@@ -60,6 +69,16 @@ def credentials(image: str, secrets: Iterable[Object]) -> dict[str, str] | None:
 
 def _candidates(image: str, secrets: Iterable[Object]) -> list[keyring.Credential]:
     return keyring.lookup(map(_auths, secrets), check_name(image))
+
+
+def _secret_logins(image: str, secrets: Sequence[Object]) -> list[_Login]:
+    """Return the pull secrets' logins for the image, in the order to try them."""
+    by_secret = [(secret, _candidates(image, [secret])) for secret in secrets]
+    logins = []
+    for credential in _candidates(image, secrets):
+        holders = [pullrecords.grants(secret, credential) for secret, held in by_secret if credential in held]
+        logins.append(_Login(credential, frozenset().union(*holders)))
+    return logins
 
 
 def _auths(secret: Object) -> dict[str, Any]:
@@ -101,10 +120,14 @@ def policy_of(container: v1.Container) -> str:
 
 
 class ImageManager:
-    """Pulls images for all pods of a node, one pull of each image at a time."""
+    """Pulls images for all pods of a node, one pull of each image at a time.
 
-    def __init__(self, images: ImageService) -> None:
+    With ``records``, a pod gets an image that came with a pull secret only if it has access itself.
+    """
+
+    def __init__(self, images: ImageService, records: PullRecords | None = None) -> None:
         self._images = images
+        self._records = records
         self._backoff = KeyedBackoff()
         self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # image -> (lock, number of holders and waiters)
         self._progress: dict[str, progress.PullProgress] = {}  # by image, of the pull that holds the lock
@@ -114,7 +137,7 @@ class ImageManager:
         self,
         pod: v1.Pod,
         container: v1.Container,
-        secrets: Iterable[Object],
+        secrets: Sequence[Object],
         record_event: RecordContainerEvent,
         on_progress: OnProgress | None = None,
         record_annotated: RecordAnnotatedEvent | None = None,
@@ -132,11 +155,13 @@ class ImageManager:
         except ContainerFailure as failure:
             record_event("Warning", "InspectFailed", failure.message)
             raise
+        logins = _secret_logins(name, secrets)
         present = None if policy == "Always" else await self._status(name, record_event)
-        if present is not None:
-            record_event("Normal", "Pulled", f'Container image "{name}" already present on machine')
+        if present is not None and self._is_accessible(name, present, logins):
+            message = f'Container image "{name}" already present on machine and can be accessed by the pod'
+            record_event("Normal", "Pulled", message)
             return present
-        if policy == "Never":
+        if policy == "Never":  # as upstream, the message does not reveal an image that the pod may not use
             message = f'Container image "{name}" is not present with pull policy of Never'
             record_event("Warning", "ErrImageNeverPull", message)
             raise ContainerFailure(failures.IMAGE_NEVER_PULL, message)
@@ -148,8 +173,16 @@ class ImageManager:
             record_event("Normal", "BackOff", message)
             raise ContainerFailure(failures.IMAGE_PULL_BACKOFF, f"{message}: {failures.IMAGE_PULL}: {last_error}", wait)
         async with self._reporting(name, on_progress):
-            logins = _candidates(name, secrets) + keyring.lookup([_node_auths()], check_name(name))
+            logins += map(_Login, keyring.lookup([_node_auths()], check_name(name)))
             return await self._pull(name, key, logins, record_event, record_annotated)
+
+    def _is_accessible(self, name: str, image: Image, logins: list[_Login]) -> bool:
+        """Return whether a pod with these logins may use a stored image without asking its registry."""
+        try:
+            return self._records is None or self._records.allows(name, image, [login.grants for login in logins])
+        except OSError as error:
+            log.error("cannot read who may use image %s, so it has to be pulled: %s", name, error)
+            return False
 
     @asynccontextmanager
     async def _reporting(self, name: str, on_progress: OnProgress | None) -> AsyncIterator[None]:
@@ -183,7 +216,7 @@ class ImageManager:
         self,
         name: str,
         key: str,
-        logins: list[keyring.Credential],
+        logins: list[_Login],
         record_event: RecordContainerEvent,
         record_annotated: RecordAnnotatedEvent | None,
     ) -> Image:
@@ -193,15 +226,12 @@ class ImageManager:
         try:
             async with self._pull_lock(name):
                 started_at = current_world().monotonic()
-                await self._download(name, logins)
-                image = await self._images.image_status(name)
+                image = await self._download_and_record(name, logins)
                 took = current_world().monotonic() - started_at
                 waited = current_world().monotonic() - requested_at
-            if image is None:
-                raise RuntimeServiceError("image not found after the pull")
         except RuntimeServiceError as error:
             now = current_world().time()
-            hint = await self._pull_policy_hint(name)
+            hint = await self._pull_policy_hint(name, logins)
             message = f"{error}{hint}"
             self._backoff.next(key, now, now)
             self._failed[key] = now, message
@@ -224,15 +254,43 @@ class ImageManager:
         )
         return image
 
-    async def _download(self, name: str, logins: list[keyring.Credential]) -> None:
-        """Try each credential until one works, as upstream does. Every failure is a RuntimeServiceError."""
+    async def _download_and_record(self, name: str, logins: list[_Login]) -> Image:
+        """Pull an image, and record who may use it. Every failure is a RuntimeServiceError.
+
+        The intent of a cancelled pull stays, because an engine may still finish it.
+        """
+        records = self._records
+        intent = None
+        try:
+            if records and any(login.grants for login in logins):
+                listed_at = time.time()  # to compare with files
+                intent = await asyncio.to_thread(records.begin, name, await self._images.list_images(), listed_at)
+            try:
+                login = await self._download(name, logins)
+            except RuntimeServiceError:
+                if records and intent:
+                    records.abandon(intent)
+                raise
+            image = await self._images.image_status(name)
+            if image is None:
+                raise RuntimeServiceError("image not found after the pull")
+            if records and intent:
+                await asyncio.to_thread(records.finish, intent, name, image, login.grants or [pullrecords.EVERY_POD])
+            elif records:
+                records.open_to_all(name, image)
+        except OSError as error:
+            raise RuntimeServiceError(f"cannot record who may use it: {error}", pull_cause=_cause_of(error)) from error
+        return image
+
+    async def _download(self, name: str, logins: list[_Login]) -> _Login:
+        """Try each login, as upstream does, and return the first that works. Raises only RuntimeServiceError."""
         errors: list[str] = []
         cause = None
-        for login in logins or (None,):
+        for login in logins or [_Login(None)]:
             with progress.tracking() as self._progress[name]:
                 try:
-                    await self._images.pull_image(name, login)
-                    return
+                    await self._images.pull_image(name, login.credential)
+                    return login
                 except RuntimeServiceError as error:
                     errors.append(str(error))
                     cause = _cause_of(error)
@@ -244,13 +302,13 @@ class ImageManager:
                     del self._progress[name]
         raise RuntimeServiceError("; ".join(dict.fromkeys(errors)), pull_cause=cause)
 
-    async def _pull_policy_hint(self, name: str) -> str:
-        """Return a hint about imagePullPolicy when the image that failed to pull is already on the node."""
+    async def _pull_policy_hint(self, name: str, logins: list[_Login]) -> str:
+        """Return a hint about imagePullPolicy when the pod could use a stored image in place of the failed pull."""
         try:
             present = await self._images.image_status(name)
         except RuntimeServiceError:
             return ""
-        return _PULL_POLICY_HINT if present is not None else ""
+        return _PULL_POLICY_HINT if present is not None and self._is_accessible(name, present, logins) else ""
 
     @asynccontextmanager
     async def _pull_lock(self, name: str) -> AsyncIterator[None]:

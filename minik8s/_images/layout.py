@@ -20,6 +20,7 @@ HOST_LAYERS = "host"  # <24 hex>: the layer of the image mk8s.local/host
 BLOBS = "blobs"  # downloads, until they are unpacked
 IN_USE = "in-use"  # <id>: the images that the container uses
 MOUNTS = "mounts"  # <id>: the layers that it runs on
+PULL_RECORDS = "pull-records"  # who may use the images that came with a secret. An engine's are in the user's home
 ARCHIVES = "archives"  # what other machines are to load. In the user's cache, the downloads that are kept
 
 # In the shared directory, where LAYERS has an entry <name>.<id mapping>.<random> for each layer.

@@ -52,7 +52,9 @@ async def test_a_present_image_is_not_pulled() -> None:
     image = await ImageManager(images).ensure(*using("nginx:1"), [], events)
     assert image.repo_tags == ["nginx:1"]
     assert images.pulls == []
-    assert events.told == [("Pulled", 'Container image "nginx:1" already present on machine')]
+    assert events.told == [
+        ("Pulled", 'Container image "nginx:1" already present on machine and can be accessed by the pod')
+    ]
 
 
 async def test_missing_image_is_pulled_with_events() -> None:
