@@ -274,8 +274,7 @@ class Kubelet:
             cpus=self.cpus.cpuset_for if self.cpus is not None else None,
             cdi_devices=self.devices.cdi_devices,
         )
-        if not options.runtime_endpoint.startswith("native"):
-            settings.limit_propagation = partial(propagation.limit, self.layout)
+        settings.limit_propagation = partial(propagation.limit, is_native=options.runtime_endpoint.startswith("native"))
         settings.grants_network_rights = os.geteuid() == 0 or is_docker(options.runtime_endpoint)
         return settings
 

@@ -109,8 +109,10 @@ def container_config(
     devices: list[Device] | None = None,
     target: str = "",
 ) -> ContainerConfig:
-    """Build a container's CRI configuration. Raises ContainerFailure if the image's user is not allowed."""
+    """Build a container's CRI configuration. Raises ContainerFailure if its user or a mount is not allowed."""
     check_non_root(pod, container, image)
+    if pod["spec"].get("hostUsers") is False and any(mount.propagation == "BIDIRECTIONAL" for mount in volume_mounts):
+        raise config_error("mountPropagation: Bidirectional is not possible with hostUsers: false: remove one of them")
     name = container["name"]
     uid = pod["metadata"]["uid"]
     budget = SizeBudget()

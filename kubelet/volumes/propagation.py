@@ -1,7 +1,8 @@
-"""Limits ``mountPropagation`` to what the machine's mounts allow, for runtimes that would refuse the container.
+"""Checks ``mountPropagation`` against what the machine's mounts allow.
 
 systemd makes all mounts shared. Without it, as in many containers and small VMs, they are private, and nothing
-propagates whatever a pod asks for.
+propagates whatever a pod asks for. ``Bidirectional`` is then refused: what a container mounts would never reach the
+node, and others would write below it to the wrong place.
 """
 
 import os
@@ -9,44 +10,65 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
+from minik8s.componentbase.linux import netns, syscalls
 from minik8s.componentbase.linux.privileges import has_root
-from minik8s.kubelet._containerized import on_host
+from minik8s.kubelet import _containerized
+from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.criapi import Mount
-from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.volumes import mounting
 
 
-def limit(layout: Layout, mount: Mount) -> Mount:
-    """Return ``mount`` as the runtime will accept it.
-
-    A driver's mounts in the kubelet's directory must reach other pods, or their data would go to the wrong place. So
-    such a source is made shared where that is possible, and otherwise left to be refused.
-    """
-    if mount.propagation == "PRIVATE" or mount.image:
+def limit(mount: Mount, *, is_native: bool) -> Mount:
+    """Return ``mount`` as the runtime will accept it. Raises ContainerFailure if it cannot be ``Bidirectional``."""
+    is_bidirectional = mount.propagation == "BIDIRECTIONAL"
+    if mount.propagation == "PRIVATE" or mount.image or (is_native and not is_bidirectional):
         return mount
-    source = Path(mount.host_path)
-    is_kubelets = source.is_relative_to(layout.root) and not source.is_relative_to(layout.host_paths)
-    if mount.propagation == "BIDIRECTIONAL" and is_kubelets:
-        if os.geteuid() == 0 and not has_root():  # in a rootless cluster's namespace; root's kubelet has done it
-            mounting.share(source)
-        return mount
-    with on_host():
-        return possible(mount, Path("/proc/self/mountinfo").read_text(errors="surrogateescape"))
+    refusal = f"mountPropagation: Bidirectional is not possible for {mount.container_path}"
+    if is_bidirectional and not has_root() and not _containerized.is_enabled():
+        if netns.can_configure():
+            _share_in_own_namespace(mount.host_path, refusal)
+        elif is_native:
+            raise config_error(f"{refusal}: this cluster has no namespaces of its own (see: mk8s doctor)")
+    with _containerized.on_host():
+        limited = possible(mount, _mountinfo())
+    if is_bidirectional and limited.propagation != mount.propagation:
+        remedy = "run `sudo mount --make-rshared /` on the node's machine"
+        raise config_error(f"{refusal}: {limited.host_path} is not on a shared mount: {remedy}")
+    return mount if is_native else limited
 
 
 def possible(mount: Mount, mountinfo: str) -> Mount:
     """Return ``mount`` with the most propagation that its source allows, given the text of ``/proc/self/mountinfo``."""
     source = Path(os.path.realpath(mount.host_path))
+    found = _mount_of(source, mountinfo)
+    if found is None:  # in a chroot
+        return mount
+    _, tags = found
+    mount = replace(mount, host_path=str(source))  # containerd looks the mount up without following links
+    if "shared" in tags:
+        return mount
+    return replace(mount, propagation="HOST_TO_CONTAINER" if "master" in tags else "PRIVATE")
+
+
+def _share_in_own_namespace(source: str, refusal: str) -> None:
+    """Share the mount of ``source`` in a rootless cluster's mount namespace. The machine's mounts do not change."""
+    if found := _mount_of(Path(os.path.realpath(source)), _mountinfo()):
+        target, _ = found
+        try:
+            syscalls.mount("", str(target), flags=syscalls.MS_SHARED | syscalls.MS_REC, action=f"share {target}")
+        except OSError as error:
+            raise config_error(f"{refusal}: {error}: run the cluster as root") from error
+
+
+def _mountinfo() -> str:
+    return Path("/proc/self/mountinfo").read_text(errors="surrogateescape")
+
+
+def _mount_of(source: Path, mountinfo: str) -> tuple[Path, set[str]] | None:
+    """Return the innermost mount point that has ``source``, and its tags, such as ``shared``."""
     tags = {}
     for line in mountinfo.splitlines():
         words = line.split(" ")
         target = Path(re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), words[4]))
         if source.is_relative_to(target):
             tags[target] = {word.partition(":")[0] for word in words[6 : words.index("-", 6)]}
-    if not tags:  # in a chroot
-        return mount
-    mount = replace(mount, host_path=str(source))  # containerd looks the mount up without following links
-    source_tags = tags[max(tags, key=lambda target: len(target.parts))]
-    if "shared" in source_tags:
-        return mount
-    return replace(mount, propagation="HOST_TO_CONTAINER" if "master" in source_tags else "PRIVATE")
+    return max(tags.items(), key=lambda pair: len(pair[0].parts), default=None)

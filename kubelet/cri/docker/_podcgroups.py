@@ -58,7 +58,7 @@ class PodCgroups:
     async def start(self, engine: Engine) -> None:
         if engine.is_podman:  # it would put its monitors into the pod's cgroup too
             return
-        driver = (await engine.call("info")).get("CgroupDriver")
+        driver = (await engine.info()).get("CgroupDriver")
         if driver == "cgroupfs":
             self._is_usable = self._cgroups.available
         elif driver == "systemd" and has_root():

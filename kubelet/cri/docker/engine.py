@@ -53,6 +53,7 @@ class Engine:
         self.api_version = ""
         self.kernel_version = ""
         self.is_podman = False
+        self._info: dict[str, Any] = {}
         self._api: Any = None
         self._threads: ThreadPoolExecutor | None = None
 
@@ -105,6 +106,11 @@ class Engine:
     async def call(self, method: str, *arguments: Any, **options: Any) -> Any:
         """Call ``docker.APIClient.<method>`` in a thread, translating its errors to CRI's."""
         return await self._in_thread(self._call, method, arguments, options)
+
+    async def info(self) -> dict[str, Any]:
+        """Return what the engine says of itself and its machine. That is slow, so it is asked once."""
+        self._info = self._info or await self.call("info")
+        return self._info
 
     async def call_if_wanted(self, method: str, *arguments: Any) -> Any:
         """Like :meth:`call`, but drop the call if its pod is deleted while it waits for a thread."""

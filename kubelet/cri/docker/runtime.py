@@ -12,7 +12,7 @@ import orjson
 
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet import _containerized, criapi
-from minik8s.kubelet.cri import cdi, hostprograms
+from minik8s.kubelet.cri import apparmor, cdi, hostprograms
 from minik8s.kubelet.cri.docker import objects, sessions
 from minik8s.kubelet.cri.docker._containers import Containers
 from minik8s.kubelet.cri.docker._pauseimages import PauseImages
@@ -195,6 +195,8 @@ class DockerRuntime:
         self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
         """Create a container with its CDI devices, pinned subPaths and any host programs that its image needs."""
+        if "name=apparmor" not in ((await self._engine.info()).get("SecurityOptions") or ()):  # it would be ignored
+            apparmor.refuse_local_profile(config.security, "AppArmor is not enabled for the engine")
         if config.cdi_devices:  # most nodes have none
             config = cdi.inject(config)
 

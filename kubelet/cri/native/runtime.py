@@ -12,7 +12,7 @@ from minik8s._images import imagecache
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import criapi
-from minik8s.kubelet.cri import privileges
+from minik8s.kubelet.cri import apparmor, privileges
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.native import spec
 from minik8s.kubelet.cri.native.cgroups import describe_missing, detect, detect_delegated
@@ -205,6 +205,7 @@ class NativeRuntime:
     async def create_container(
         self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
+        apparmor.refuse_local_profile(config.security, "the native runtime applies no profile")
         if config.cdi_devices:  # most nodes have none
             from minik8s.kubelet.cri import cdi
 

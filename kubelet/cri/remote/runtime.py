@@ -15,7 +15,7 @@ from minik8s.componentbase import wait
 from minik8s.componentbase.linux import cgroups, syscalls
 from minik8s.componentbase.linux.privileges import has_root, other_users
 from minik8s.kubelet import criapi, sysctls
-from minik8s.kubelet.cri import cdi, hostprograms
+from minik8s.kubelet.cri import apparmor, cdi, hostprograms
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
@@ -306,6 +306,8 @@ class RemoteRuntime:
         image = await self._images.image_status(config.image)
         if image is None:
             raise ImageNotFound(f"image {config.image} is not on this node")
+        if other_users() or not apparmor.is_enabled():  # CRI-O would ignore the profile
+            apparmor.refuse_local_profile(config.security, "AppArmor is not enabled for the runtime")
         if config.security.strict_groups and not self._features.supplemental_groups_policy:
             raise RuntimeServiceError(f"{' '.join(self._version)} does not know supplementalGroupsPolicy: Strict")
         if any(mount.image for mount in config.mounts) and not messages.supports_image_volumes(*self._version):

@@ -85,6 +85,7 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
         if spec["mode"] != "plain":
             sandbox = spec["sandbox"]
             if spec["mode"] == "user":
+                rootfs.keep_peers(spec)
                 _join_namespaces(sandbox, ["user"])
                 syscalls.unshare(syscalls.CLONE_NEWNS)  # we could not re-enter the host's
             if is_single_user(spec):

@@ -44,6 +44,14 @@ def sandbox_shm(sandbox: int) -> int:
         posix.close(own_namespace)
 
 
+def keep_peers(spec: dict[str, Any]) -> None:
+    """Open a rootless container's ``Bidirectional`` volumes, and add them to the spec as ``peers``.
+
+    Call before joining the pod's user namespace: a mount namespace that is made there has only slaves of the node's.
+    """
+    spec["peers"] = _clone_volumes(spec, "BIDIRECTIONAL")
+
+
 class Sources:
     """Opens the host paths that a container mounts as detached mounts (``open_tree`` descriptors), and leaves the
     calling process's mount namespace private. Create it first thing in a new mount namespace.
@@ -56,7 +64,7 @@ class Sources:
 
     def __init__(self, spec: dict[str, Any]) -> None:
         # A clone propagates as its original does at that moment.
-        self.volumes = _clone_volumes(spec, "BIDIRECTIONAL")
+        self.volumes: Trees = spec.get("peers") or _clone_volumes(spec, "BIDIRECTIONAL")
         mount("", "/", "", MS_REC | MS_SLAVE)
         self.volumes |= _clone_volumes(spec, "HOST_TO_CONTAINER")
         mount("", "/", "", MS_REC | MS_PRIVATE)

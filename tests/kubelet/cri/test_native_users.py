@@ -22,7 +22,7 @@ echo out > /dev/stdout; echo err > /dev/stderr; hostname; stat -c %u:%g /etc/pas
 async def test_rootfs_is_writable_in_a_pod_user_namespace(native: Node) -> None:
     sandbox = await native.sandbox(host_users=False)
     said = await native.output(sandbox, CHANGE)
-    assert sorted(said.split()) == sorted(["out", "err", "pod", "0:0", "1000:1000", "0:0", "0:0"])
+    assert sorted(said.split()) == sorted(["out", "err", "pod", "0:0", "1000:1000", "0:0", "65534:65534"])
 
 
 @pytest.mark.binary("busybox")

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import Mount
-from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import propagation
 from tests.kubelet.conftest import Node
 from tests.kubelet.making import container
@@ -32,10 +32,23 @@ def test_propagation_is_limited_by_the_sources_mount(source: str, wanted: str, p
     assert propagation.possible(Mount("/x", source, propagation=wanted), MOUNTINFO).propagation == possible
 
 
-def test_mounts_of_a_storage_driver_are_never_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("is_native", [True, False])
+def test_bidirectional_is_refused_unless_its_source_is_shared(is_native: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(propagation, "has_root", lambda: True)
-    mount = Mount("/var/lib/kubelet/pods", str(tmp_path / "pods"), propagation="BIDIRECTIONAL")
-    assert propagation.limit(Layout(str(tmp_path)), mount) == mount
+    monkeypatch.setattr(propagation, "_mountinfo", lambda: MOUNTINFO)
+    shared = Mount("/x", "/both/x", propagation="BIDIRECTIONAL")
+    assert propagation.limit(shared, is_native=is_native) == shared
+    for source in ("/one way/x", "/both/private/x"):
+        with pytest.raises(ContainerFailure, match=f"{source} is not on a shared mount: run `sudo mount"):
+            propagation.limit(Mount("/x", source, propagation="BIDIRECTIONAL"), is_native=is_native)
+
+
+def test_bidirectional_is_refused_to_a_user_without_namespaces(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(propagation, "has_root", lambda: False)
+    monkeypatch.setattr(propagation.netns, "can_configure", lambda: False)
+    monkeypatch.setattr(propagation, "_mountinfo", lambda: MOUNTINFO)
+    with pytest.raises(ContainerFailure, match="no namespaces of its own"):
+        propagation.limit(Mount("/x", "/both/x", propagation="BIDIRECTIONAL"), is_native=True)
 
 
 def test_source_behind_a_link_is_passed_by_its_real_path(tmp_path: Path) -> None:
@@ -47,7 +60,7 @@ def test_source_behind_a_link_is_passed_by_its_real_path(tmp_path: Path) -> None
 async def test_pod_starts_and_an_event_says_that_propagation_is_limited(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(propagation, "limit", lambda layout, mount: propagation.possible(mount, MOUNTINFO))
+    monkeypatch.setattr(propagation, "_mountinfo", lambda: MOUNTINFO)
     await node.start("--container-runtime-endpoint=unix:///unused/containerd.sock")  # the runtime stays the fake
     mounts = [{"name": "sys", "mountPath": "/host/sys", "mountPropagation": "HostToContainer"}]
     await node.create("agent", container(volumeMounts=mounts), volumes=[{"name": "sys", "hostPath": {"path": "/sys"}}])
