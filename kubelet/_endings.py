@@ -6,6 +6,7 @@ server. The PLEG loads it into the container's status at the exit, and the pod's
 
 import contextlib
 import logging
+import signal
 from pathlib import Path
 
 from minik8s.apimachinery import endedby, v1
@@ -16,6 +17,9 @@ from minik8s.kubelet.criapi import ContainerState, ContainerStatus
 from minik8s.kubelet.layout import Layout
 
 log = logging.getLogger(__name__)
+
+_KILLED = 128 + signal.SIGKILL
+_OOM_KILLED = ".oom-killed"
 
 
 def _path(layout: Layout, container: ContainerStatus) -> Path | None:
@@ -34,10 +38,27 @@ def record(layout: Layout, container: ContainerStatus, ended_by: EndedBy) -> Non
         log.info("cannot record who ended container %s: %s", container.id[:12], error.strerror)
 
 
+def record_oom_kill(layout: Layout, container: ContainerStatus) -> None:
+    """Record that the kubelet kills a container for its memory, which the runtime takes for any other SIGKILL."""
+    try:
+        if path := _path(layout, container):
+            path.with_suffix(_OOM_KILLED).write_text(container.id)
+    except OSError as error:
+        log.info("cannot record the OOM kill of container %s: %s", container.id[:12], error.strerror)
+
+
+def was_oom_killed(layout: Layout, container: ContainerStatus) -> bool:
+    path = _path(layout, container) if container.exit_code == _KILLED else None
+    with contextlib.suppress(OSError, UnicodeError):
+        return path is not None and path.with_suffix(_OOM_KILLED).read_text() == container.id
+    return False
+
+
 def forget(layout: Layout, container: ContainerStatus) -> None:
     with contextlib.suppress(OSError):
         if path := _path(layout, container):
-            path.unlink()
+            path.unlink(missing_ok=True)
+            path.with_suffix(_OOM_KILLED).unlink(missing_ok=True)
 
 
 def read(layout: Layout, container: ContainerStatus) -> EndedBy | None:

@@ -37,6 +37,7 @@ from minik8s.kubelet.criapi import ImageService, LogLimits, ReportsFeatures, Run
 from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.events import node_reference
+from minik8s.kubelet.eviction import oom
 from minik8s.kubelet.eviction.manager import EvictionManager
 from minik8s.kubelet.freezer.server import FreezeServer
 from minik8s.kubelet.images import loopback_registry, pullrecords
@@ -341,7 +342,7 @@ class Kubelet:
         layout = self.layout
         workers = self.workers
         record_event = self.events.event
-        settings = replace(self.settings, features=self.node_state.features)
+        settings = replace(self.settings, features=oom.added_to(self.node_state.features))
         configs = ConfigBuilder(settings, cache, self.references, self.volumes, self.services.list, record_event)
         hooks = HandlerRunner(runtime, cache)
         stopper = ContainerStopper(runtime, cache, hooks, layout, record_event)
@@ -436,6 +437,8 @@ class Kubelet:
             loops.append(criserver.serve(self.layout.cri_socket, self.runtime, self.images))
         if _containerized.is_enabled():
             loops.append(shutdown_server.stop_pods_on_sigterm())
+        if oom.is_needed(self.node_state.features):
+            loops.append(oom.OomKiller(self.runtime, self.cache, self.layout, self.workers.pods).run())
         if self.cpus is not None:
             loops.append(self.cpus.run())
         if self.shutdown is not None:

@@ -14,6 +14,8 @@ CONTAINER_NAME = "io.kubernetes.container.name"
 
 HASH = "io.kubernetes.container.hash"
 RESOURCES = "minik8s.io/container.resources"
+#: Its memory limits hold even without cgroups. A container of release 0.7.0 lacks this, and may be far above them.
+MEMORY_LIMITED = "minik8s.io/container.memoryLimited"
 RESTART_COUNT = "io.kubernetes.container.restartCount"
 TERMINATION_MESSAGE_PATH = "io.kubernetes.container.terminationMessagePath"
 TERMINATION_MESSAGE_POLICY = "io.kubernetes.container.terminationMessagePolicy"
@@ -50,6 +52,7 @@ def container_annotations(pod: v1.Pod, container: v1.Container, restart_count: i
     annotations = {
         HASH: container_hash(container),
         RESOURCES: orjson.dumps(container.get("resources") or {}).decode(),
+        MEMORY_LIMITED: "true",
         RESTART_COUNT: str(restart_count),
         TERMINATION_MESSAGE_PATH: container.get("terminationMessagePath") or "/dev/termination-log",
         TERMINATION_MESSAGE_POLICY: container.get("terminationMessagePolicy") or "File",

@@ -137,6 +137,8 @@ class PLEG:
         previous = self._containers.get(container_id)
         if previous is not None and _STATE_ORDER[status.state] < _STATE_ORDER[previous.state]:
             return  # a stale response: container states never go backwards
+        if _endings.was_oom_killed(self._layout, status):
+            status.reason = "OOMKilled"
         if status.state is ContainerState.EXITED and (previous is None or previous.state is not ContainerState.EXITED):
             if self._layout.on_disk:
                 status.ended_by = await self._who_ended(status)

@@ -2,11 +2,13 @@
 
 import errno
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.kubelet.cri.native.cgroups import Cgroups
 
+_ENDED = (FileNotFoundError, ProcessLookupError)
 # Indexes into the result of _stat
 _PPID = 1
 _OWN_TIMES = slice(11, 13)  # utime and stime
@@ -84,41 +86,84 @@ def _process_usage(pid: int) -> Usage:
     """
     monitor = _stat(pid)[_PPID]
     ticks = sum(_stat(monitor)[_REAPED_TIMES])
-    rss = 0
-    pending = _children(monitor)
-    processes = 0
-    while pending:
-        child = pending.pop()
-        try:
-            stat = _stat(child)
+    pids = _with_descendants(_children(monitor))
+    for each in pids:
+        with suppress(*_ENDED):
+            stat = _stat(each)
             ticks += sum(stat[_OWN_TIMES]) + sum(stat[_REAPED_TIMES])
-            pending += _children(child)
-            rss += _anonymous_share(child) if pending or processes else _anonymous_memory(child)
-            processes += 1
-        except (FileNotFoundError, ProcessLookupError):  # it has just ended
-            continue
-    return Usage(ticks * 1_000_000_000 // os.sysconf("SC_CLK_TCK"), rss, rss, rss, processes)
+    rss = sum(charged(pids).values()) if len(pids) > 1 else upper_bound(pids)
+    return Usage(ticks * 1_000_000_000 // os.sysconf("SC_CLK_TCK"), rss, rss, rss, len(pids))
 
 
-def _anonymous_memory(pid: int) -> int:
-    """Return the bytes of a process's resident anonymous pages."""
-    resident, file_backed = Path(f"/proc/{pid}/statm").read_text().split()[1:3]
-    return (int(resident) - int(file_backed)) * os.sysconf("SC_PAGE_SIZE")
+def processes(pid: int) -> list[int]:
+    """Return the processes of the container whose main process is ``pid``, in any runtime; none if it has exited.
 
-
-def _anonymous_share(pid: int) -> int:
-    """As :func:`_anonymous_memory`, but divide each page among the processes that share it since a fork.
-
-    The kernel walks the page tables for this, so it is not worth asking for a container's only process.
+    Its parent also has its execs and orphans. containerd's has the pod's other containers too, in other namespaces.
     """
     try:
-        lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
-    except (PermissionError, ProcessLookupError):  # it may not be traced, or it is a zombie
-        lines = []
-    for line in lines:
-        if line.startswith("Pss_Anon:"):
-            return int(line.split()[1]) * 1024
-    return _anonymous_memory(pid)
+        others = [child for child in _children(_stat(pid)[_PPID]) if child != pid]
+    except _ENDED:
+        return []
+    return _with_descendants([pid, *(other for other in others if _have_same_mounts(pid, other))])
+
+
+def _have_same_mounts(first: int, second: int) -> bool:
+    try:
+        return os.path.samefile(f"/proc/{first}/ns/mnt", f"/proc/{second}/ns/mnt")
+    except (*_ENDED, PermissionError):
+        return False
+
+
+def _with_descendants(roots: list[int]) -> list[int]:
+    pids = list(roots)
+    for pid in pids:  # it grows by the children of each
+        with suppress(*_ENDED):
+            pids += _children(pid)
+    return list(dict.fromkeys(pids))
+
+
+def upper_bound(pids: list[int]) -> int:
+    """Return the bytes of these processes' resident anonymous pages. A page that forks share counts for each."""
+    pages = 0
+    for pid in pids:
+        with suppress(*_ENDED):
+            resident, file_backed = Path(f"/proc/{pid}/statm").read_bytes().split()[1:3]
+            pages += int(resident) - int(file_backed)
+    return pages * os.sysconf("SC_PAGE_SIZE")
+
+
+def charged(pids: list[int]) -> dict[int, int]:
+    """Return the bytes of each process's anonymous pages that a cgroup would charge, and could not reclaim.
+
+    A page is divided among the forks that share it. The kernel walks the page tables for this, so it is slow.
+    """
+    sizes = {}
+    untraceable = []
+    for pid in pids:
+        with suppress(*_ENDED):
+            if (share := _anonymous_share(pid)) is None:
+                untraceable.append((upper_bound([pid]), pid))
+            else:
+                sizes[pid] = share
+    if untraceable:  # the largest may have all the pages of the others
+        size, pid = max(untraceable)
+        sizes[pid] = max(0, size - sum(sizes.values()))
+    return sizes
+
+
+def _anonymous_share(pid: int) -> int | None:
+    """Return a process's share of anonymous pages, without those that it has given back with ``MADV_FREE``.
+
+    Return None if the kernel does not tell: the process may not be traced, or Linux is older than 5.3.
+    """
+    try:
+        lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()[1:]
+    except PermissionError:
+        return None
+    kilobytes = {name: int(value) for name, value, _unit in map(str.split, lines)}
+    if "Pss_Anon:" not in kilobytes:
+        return None
+    return max(0, kilobytes["Pss_Anon:"] - kilobytes["LazyFree:"]) * 1024
 
 
 def _stat(pid: int) -> list[int]:
@@ -130,5 +175,6 @@ def _stat(pid: int) -> list[int]:
 def _children(pid: int) -> list[int]:
     children: list[int] = []
     for task in Path(f"/proc/{pid}/task").iterdir():
-        children += map(int, (task / "children").read_text().split())
+        with suppress(*_ENDED):  # a thread
+            children += map(int, (task / "children").read_bytes().split())
     return children

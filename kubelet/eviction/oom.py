@@ -1,0 +1,135 @@
+"""Kills a container that exceeds its memory limit, on a node where no cgroup does that.
+
+Only anonymous memory counts: a cgroup would reclaim the file cache, and may have charged shared memory to another.
+Usage is sampled, so a short peak goes unnoticed.
+"""
+
+import asyncio
+import logging
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import replace
+from typing import NamedTuple
+
+from minik8s.apimachinery import quantity, v1
+from minik8s.kubelet import _endings
+from minik8s.kubelet.container import labels, resources
+from minik8s.kubelet.cri.native import usage
+from minik8s.kubelet.criapi import ContainerStatus, ProcessLookup, RuntimeFeatures, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.pleg.cache import PLEG
+
+log = logging.getLogger(__name__)
+
+_MIN_PERIOD_SECONDS = 0.5
+_MAX_PERIOD_SECONDS = 5.0
+_CPU_SHARE = 0.005  # the period grows until sampling takes no more of a CPU
+_CONFIRM_SECONDS = 0.1
+
+
+def is_needed(features: RuntimeFeatures) -> bool:
+    return "memory" in features.unenforced_limits
+
+
+def added_to(features: RuntimeFeatures) -> RuntimeFeatures:
+    """Return what a node with this runtime can do, given that it has an :class:`OomKiller` where that is needed."""
+    return replace(features, unenforced_limits=tuple(name for name in features.unenforced_limits if name != "memory"))
+
+
+class _Budget(NamedTuple):
+    """The bytes that these containers may use together."""
+
+    limit: int
+    containers: list[ContainerStatus]
+
+
+class OomKiller:
+    """Enforces the memory limits of ``pods()``, whose statuses have the resources that their containers have now."""
+
+    def __init__(self, runtime: RuntimeService, cache: PLEG, layout: Layout, pods: Callable[[], list[v1.Pod]]) -> None:
+        self._runtime = runtime
+        self._cache = cache
+        self._layout = layout
+        self._pods = pods
+        self._pids: dict[str, int] = {}  # by container id
+
+    async def run(self) -> None:
+        """Check the limits periodically, until cancelled."""
+        while True:
+            started = time.process_time()
+            try:
+                await self.check()
+            except (RuntimeServiceError, OSError) as error:
+                log.warning("cannot check memory limits: %s", error)
+            period = (time.process_time() - started) / _CPU_SHARE
+            await asyncio.sleep(min(max(period, _MIN_PERIOD_SECONDS), _MAX_PERIOD_SECONDS))
+
+    async def check(self) -> None:
+        """Kill each container that exceeds its limit, and the largest of each pod that exceeds its own."""
+        budgets = self._budgets()
+        ids = {container.id for budget in budgets for container in budget.containers}
+        self._pids = {id: self._pids.get(id) or await self._pid(id) for id in ids}
+        for budget in budgets:
+            if self._may_exceed(budget) and (victim := await self._victim(budget)):
+                await self._kill(victim)
+
+    async def _pid(self, container_id: str) -> int:
+        assert isinstance(self._runtime, ProcessLookup)
+        return await self._runtime.container_pid(container_id)
+
+    def _budgets(self) -> list[_Budget]:
+        """Return the limits of running containers, each pod's last. Those that an earlier release started have none."""
+        running = defaultdict(list)
+        for container in self._cache.running():
+            if labels.MEMORY_LIMITED in container.annotations:
+                running[labels.pod_uid(container)].append(container)
+        budgets = []
+        for pod in self._pods() if running else ():
+            containers = running[pod["metadata"]["uid"]]
+            budgets += [_Budget(_limit(pod, container), [container]) for container in containers]
+            budgets.append(_Budget(resources.pod_level_limits(pod).get("memory", 0), containers))
+        return [budget for budget in budgets if budget.limit and budget.containers]
+
+    def _processes(self, container: ContainerStatus) -> list[int]:
+        pid = self._pids[container.id]
+        return usage.processes(pid) if pid else []
+
+    def _may_exceed(self, budget: _Budget) -> bool:
+        """Compare the limit with a sum that is cheap, but counts a page for each of the forks that share it."""
+        pids = [pid for container in budget.containers for pid in self._processes(container)]
+        return usage.upper_bound(pids) > budget.limit
+
+    async def _victim(self, budget: _Budget) -> ContainerStatus | None:
+        """Return the largest container if two samples show that the budget is exceeded.
+
+        Each process counts with its smaller sample. A fork or an exit during one sample can count a page twice, and
+        so does a child of ``vfork`` until its ``exec``.
+        """
+        first = await self._sample(budget)
+        if sum(sum(sizes.values()) for sizes in first) <= budget.limit:
+            return None
+        await asyncio.sleep(_CONFIRM_SECONDS)
+        second = await self._sample(budget)
+        pairs = zip(first, second, strict=True)
+        totals = [sum(min(size, earlier.get(pid, 0)) for pid, size in later.items()) for earlier, later in pairs]
+        is_current = budget in self._budgets()  # a resize may have raised the limit
+        return budget.containers[totals.index(max(totals))] if is_current and sum(totals) > budget.limit else None
+
+    async def _sample(self, budget: _Budget) -> list[dict[int, int]]:
+        return await asyncio.to_thread(lambda: [usage.charged(self._processes(each)) for each in budget.containers])
+
+    async def _kill(self, container: ContainerStatus) -> None:
+        log.info("killing container %s, which exceeds a memory limit", container.id[:12])
+        _endings.record_oom_kill(self._layout, container)
+        await self._runtime.stop_container(container.id, 0)
+        await self._cache.refresh(container.pod_sandbox_id, container.id)
+
+
+def _limit(pod: v1.Pod, container: ContainerStatus) -> int:
+    """Return a container's own memory limit after any resize; 0 if it has none, or has no status yet."""
+    status = pod.get("status") or {}
+    for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
+        if entry.get("containerID", "").endswith(container.id):
+            return quantity.value(((entry.get("resources") or {}).get("limits") or {}).get("memory", "0"))
+    return 0

@@ -1,0 +1,128 @@
+"""Memory limits on a node without cgroups. The runtime is the fake one, and each container a real process."""
+
+import asyncio
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from minik8s.kubelet.container import labels
+from minik8s.kubelet.criapi import ContainerState, RuntimeFeatures
+from minik8s.kubelet.eviction import oom
+from tests.kubelet.conftest import Node, state
+from tests.kubelet.making import container
+
+pytestmark = pytest.mark.linux
+
+HOLD = "data = b'x' * (48 << 20)"
+
+
+def limited(name: str, memory: str) -> dict:
+    return container(name=name, resources={"limits": {"memory": memory}})
+
+
+class Processes:
+    """Gives the fake runtime's containers their main processes, and checks the limits on demand."""
+
+    def __init__(self, node: Node, stack: ExitStack) -> None:
+        self._node = node
+        self._stack = stack
+        self._pids: dict[str, int] = {}
+
+    async def pid(self, container_id: str) -> int:
+        return self._pids.get(container_id, 0)
+
+    async def run(self, name: str, code: str) -> None:
+        program = f"import mmap, os, sys\n{code}\nprint(os.getpid(), flush=True)\nsys.stdin.read()"
+        monitor = ["sh", "-c", '"$@"; true', "sh", sys.executable, "-S", "-c", program]
+        process = await asyncio.to_thread(subprocess.Popen, monitor, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self._stack.enter_context(process)
+        self._pids[self._node.runtime.find(name).id] = int(await asyncio.to_thread(process.stdout.readline))
+
+    async def killed(self) -> list[str]:
+        kubelet = self._node.kubelet
+        await oom.OomKiller(kubelet.runtime, kubelet.cache, kubelet.layout, kubelet.workers.pods).check()
+        ended = (each for each in kubelet.runtime.containers.values() if each.state is ContainerState.EXITED)
+        return [each.metadata.name for each in ended]
+
+
+@pytest.fixture
+def processes(node):
+    with ExitStack() as stack:
+        processes = Processes(node, stack)
+        node.runtime.stubborn.add("c")  # its exit code is that of SIGKILL
+        node.runtime.container_pid = processes.pid
+        yield processes
+
+
+async def test_a_container_above_its_limit_is_oom_killed_also_for_a_new_kubelet(node, processes):
+    async def features():
+        return RuntimeFeatures(unenforced_limits=("cpu", "memory"))
+
+    node.runtime.features = features
+    await node.start()
+    await node.create("hungry", limited("c", "32Mi"), restartPolicy="Never")
+    await node.running("hungry")
+    await processes.run("c", HOLD)
+    pod = await node.pod("hungry", "failed", lambda pod: pod["status"]["phase"] == "Failed")
+    assert (state(pod)["terminated"]["reason"], state(pod)["terminated"]["exitCode"]) == ("OOMKilled", 137)
+    assert await node.events("LimitsNotEnforced") == []
+    await node.kill()
+    node.runtime.find("c").reason = "Error"
+    kubelet = await node.start()
+    assert kubelet.cache.container(node.runtime.find("c").id).reason == "OOMKilled"
+
+
+async def test_pages_that_a_cgroup_would_count_once_or_reclaim_kill_nothing(node, processes):
+    programs = {
+        "forks": f"{HOLD}\nif not all(os.fork() for _ in range(3)): sys.stdin.read(); os._exit(0)",
+        "shared": "m = mmap.mmap(-1, 96 << 20)\nfor _ in range(96): m.write(b'x' * (1 << 20))",
+        "freed": "m = mmap.mmap(-1, 96 << 20, mmap.MAP_PRIVATE)\nfor _ in range(96): m.write(b'x' * (1 << 20))\n"
+        "m.madvise(mmap.MADV_FREE)",
+        "hungry": f"{HOLD}; more = data.upper()",
+    }
+    await node.start()
+    await node.create("pod", *(limited(name, "80Mi") for name in programs), restartPolicy="Never")
+    await node.running("pod")
+    for name, code in programs.items():
+        await processes.run(name, code)
+    assert await processes.killed() == ["hungry"]
+
+
+async def test_a_pod_above_its_own_limit_loses_its_largest_container(node, processes):
+    await node.start()
+    containers = (container(name="small"), container(name="large"))
+    await node.create("pod", *containers, resources={"limits": {"memory": "72Mi"}}, restartPolicy="Never")
+    await node.running("pod")
+    await processes.run("large", HOLD)
+    assert await processes.killed() == []
+    await processes.run("small", "data = b'x' * (32 << 20)")
+    assert await processes.killed() == ["large"]
+
+
+@pytest.mark.parametrize(("before", "after", "killed"), [("32Mi", "80Mi", []), ("80Mi", "32Mi", ["c"])])
+async def test_the_limit_after_a_resize_counts(node, processes, before, after, killed):
+    await node.start()
+    await node.create("pod", limited("c", before), restartPolicy="Never")
+    await node.running("pod")
+    resources = {"limits": {"memory": after}, "requests": {"memory": after}}
+    patch = [{"op": "replace", "path": "/spec/containers/0/resources", "value": resources}]
+    await node.pods.patch(
+        "pod", patch, node.namespace, subresource="resize", content_type="application/json-patch+json"
+    )
+    await node.pod("pod", "resized", lambda pod: pod["status"]["containerStatuses"][0]["resources"] == resources)
+    await processes.run("c", HOLD)
+    assert await processes.killed() == killed
+
+
+async def test_an_upgrade_kills_no_container_that_started_without_a_limit_in_force(node, processes):
+    await node.start()
+    await node.create("pod", limited("c", "32Mi"))
+    await node.running("pod")
+    await node.kill()
+    del node.runtime.find("c").annotations[labels.MEMORY_LIMITED]
+    kubelet = await node.start()
+    await node.until("its status", lambda: kubelet.status_manager.get(labels.pod_uid(node.runtime.find("c"))))
+    await processes.run("c", HOLD)
+    assert await processes.killed() == []
