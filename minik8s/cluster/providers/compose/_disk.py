@@ -59,4 +59,5 @@ def _images_size(project: Project) -> int:
             f"{api.base_url}/v{api.api_version}/system/df", params={"type": "image"}, timeout=api.timeout
         )
     response.raise_for_status()  # an OSError
-    return int(response.json().get("LayersSize") or 0)
+    sizes = response.json()
+    return int((sizes.get("ImageUsage") or {}).get("TotalSize") or sizes.get("LayersSize") or 0)  # before API 1.52

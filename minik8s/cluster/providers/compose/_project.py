@@ -46,7 +46,12 @@ def variables_of(spec: Spec) -> dict[str, str]:
 
 
 def environment_of(container: Container) -> dict[str, str]:
-    return dict(variable.split("=", 1) for variable in container["Config"]["Env"] if "=" in variable)
+    return dict(variable.split("=", 1) for variable in container["Config"]["Env"] or () if "=" in variable)
+
+
+def _command(container: Container) -> list[str]:
+    """Return a container's ``Cmd``. The engine sends null for a service that has only an entrypoint."""
+    return container["Config"].get("Cmd") or []
 
 
 def mount_at(container: Container, destination: str) -> dict[str, str]:
@@ -163,7 +168,7 @@ class Project:
         if self._variables or not (containers := self.containers()):
             return self._variables
         admin = containers["admin"]
-        words = [word for each in containers.values() for word in each["Config"]["Cmd"] + each["Config"]["Env"]]
+        words = [word for each in containers.values() for word in _command(each) + (each["Config"]["Env"] or [])]
         patterns = {
             "MK8S_API_PORT": r"(?:--admin-server \S+:|MK8S_API_PUBLISHED_PORT=)(\d+)",  # pki may have been pruned
             "MK8S_TRUSTED_PROXIES": r"--trusted-proxies=(\S+)",
@@ -188,7 +193,7 @@ class Project:
     def commands(self) -> dict[str, list[str]]:
         """Return the command of each service's container, unless ``mk8s dev`` has replaced it."""
         containers = self.containers().items()
-        return {name: each["Config"]["Cmd"] for name, each in containers if not each["Name"].endswith(STAND_IN_SUFFIX)}
+        return {name: _command(each) for name, each in containers if not each["Name"].endswith(STAND_IN_SUFFIX)}
 
     def compose(self, *arguments: str, override: str = "", quiet: bool = False) -> bytes:
         """Run ``docker compose`` on the project, as :meth:`run` does. ``override`` is the text of one more file."""
