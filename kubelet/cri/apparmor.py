@@ -5,6 +5,7 @@ from pathlib import Path
 
 from minik8s.kubelet.criapi import RuntimeServiceError, SecurityContext
 
+_LOCALHOST = "localhost/"
 _ENABLED = Path("/sys/module/apparmor/parameters/enabled")
 
 
@@ -15,11 +16,13 @@ def is_enabled() -> bool:
     return False
 
 
-def refuse_local_profile(security: SecurityContext, cause: str) -> None:
-    """Raise RuntimeServiceError if a container names a profile. ``cause`` says why this node cannot apply one."""
-    kind, _, profile = security.apparmor_profile.partition("/")
-    if kind == "localhost":
-        raise RuntimeServiceError(
-            f'Cannot enforce AppArmor profile "{profile}": {cause}. '
-            "Remove the profile from the pod, or use Docker or containerd as root on a machine with AppArmor"
-        )
+def names_profile(security: SecurityContext) -> bool:
+    return security.apparmor_profile.startswith(_LOCALHOST)
+
+
+def refusal(security: SecurityContext, cause: str) -> RuntimeServiceError:
+    """Return the error for a container that names a profile. ``cause`` says why this node cannot apply one."""
+    return RuntimeServiceError(
+        f'Cannot enforce AppArmor profile "{security.apparmor_profile.removeprefix(_LOCALHOST)}": {cause}. '
+        "Remove the profile from the pod, or use Docker or containerd as root on a machine with AppArmor"
+    )

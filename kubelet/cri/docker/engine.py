@@ -112,6 +112,10 @@ class Engine:
         self._info = self._info or await self.call("info")
         return self._info
 
+    async def has_apparmor(self) -> bool:
+        """Return whether the engine applies AppArmor profiles. Otherwise it ignores a container's."""
+        return "name=apparmor" in ((await self.info()).get("SecurityOptions") or ())
+
     async def call_if_wanted(self, method: str, *arguments: Any) -> Any:
         """Like :meth:`call`, but drop the call if its pod is deleted while it waits for a thread."""
         check = _unwanted.current_check()

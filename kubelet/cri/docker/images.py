@@ -3,11 +3,13 @@
 import asyncio
 import io
 import os
+from collections import Counter
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from minik8s._images.references import parse
 from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound
+from minik8s.kubelet.criapi import Image, ImageNotFound, Mount, NotFound
 from minik8s.kubelet.images import host, hostimage, replaced
 
 
@@ -81,6 +83,23 @@ class DockerImages:
         elif hostimage.is_built_on_host(details.get("RepoTags") or []):
             own_paths = hostimage.own_paths(config.get("Labels"))
         return _ContainerImage(image_id, _pullable_id(image_id, details), config, own_paths)
+
+    async def with_distinct_sources(self, mounts: list[Mount]) -> list[Mount]:
+        """Return ``mounts`` with another name for each further mount of one image: a prefix of its id.
+
+        Docker 28 names a mount's layer by the container and the source alone, and refuses a second one.
+        """
+        counts = Counter[str]()
+        distinct: list[Mount] = []
+        for mount in mounts:
+            is_repeated = mount.image and any(mount.image == other.image for other in distinct)
+            if is_repeated and (details := await self._inspect(mount.image)):
+                image_id = details["Id"]
+                counts[image_id] += 1
+                distinct.append(replace(mount, image=image_id[: -counts[image_id]]))
+            else:
+                distinct.append(mount)
+        return distinct
 
     async def _inspect(self, image: str) -> dict[str, Any] | None:
         if image in hostimage.NAMES and not self._stand_in:

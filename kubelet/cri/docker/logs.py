@@ -23,6 +23,9 @@ logger = logging.getLogger(__name__)
 _TAIL_BYTES = 1 << 17
 _BACKOFF = Backoff(1.0, cap=30.0)
 _TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\dT\S+ ")
+_PART_TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z ")
+#: With the next timestamp. The engine replaces each byte that is not UTF-8, or is of a cut character, with three.
+_MAX_PART = 3 * MAX_LINE + 64
 _STREAMS = {1: b"stdout", 2: b"stderr"}
 
 #: A stream number, and ``TIME MESSAGE``.
@@ -74,19 +77,34 @@ def entry(stream: int, payload: bytes) -> tuple[str, bytes]:
 
 
 async def _lines(batches: AsyncIterator[list[bytes]]) -> AsyncIterator[list[_Frame]]:
-    """Split unframed TTY output into log entries: one per line, or per 16 KiB of a longer line."""
+    """Split unframed TTY output into log entries: one per line, or per part of a longer line."""
     rest = b""
     async for pieces in batches:
         found = []
         for data in pieces:
             *lines, rest = (rest + data).split(b"\n")
-            found += [line + b"\n" for line in lines]
-            while len(rest) > MAX_LINE:
-                found.append(rest[:MAX_LINE])
-                rest = rest.partition(b" ")[0] + b" " + rest[MAX_LINE:]  # every part has the time of its beginning
+            found += [part for line in lines for part in _parts(line + b"\n")]
+            *complete, rest = _parts(rest)
+            found += complete
         yield [_terminal_frame(line) for line in found]
     if rest:
         yield [_terminal_frame(rest)]
+
+
+def _parts(line: bytes) -> list[bytes]:
+    """Split a line where Docker has: after each 16 KiB of text, and it sends a timestamp before each part."""
+    parts = []
+    while len(line) > MAX_LINE and (time := _TIMESTAMP.match(line)):
+        cut = time.end() + MAX_LINE
+        if following := _PART_TIMESTAMP.search(line, cut, time.end() + _MAX_PART):
+            parts.append(line[: following.start()])
+            line = line[following.start() :]
+        elif len(line) > time.end() + _MAX_PART:  # another engine, which has not split it
+            parts.append(line[:cut])
+            line = time[0] + line[cut:]
+        else:
+            break
+    return [*parts, line]
 
 
 def _terminal_frame(line: bytes) -> _Frame:

@@ -195,8 +195,8 @@ class DockerRuntime:
         self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
         """Create a container with its CDI devices, pinned subPaths and any host programs that its image needs."""
-        if "name=apparmor" not in ((await self._engine.info()).get("SecurityOptions") or ()):  # it would be ignored
-            apparmor.refuse_local_profile(config.security, "AppArmor is not enabled for the engine")
+        if apparmor.names_profile(config.security) and not await self._engine.has_apparmor():
+            raise apparmor.refusal(config.security, "AppArmor is not enabled for the engine")
         if config.cdi_devices:  # most nodes have none
             config = cdi.inject(config)
 
@@ -211,7 +211,7 @@ class DockerRuntime:
             config = replace(config, args=["/bin/sh"])  # a stand-in image has another default
 
         async def create(mounts: list[criapi.Mount]) -> str:
-            mounted = replace(config, mounts=[*programs, *mounts])
+            mounted = replace(config, mounts=[*programs, *await self._images.with_distinct_sources(mounts)])
             return await self._create_container(pod_sandbox_id, mounted, sandbox_config, image.config)
 
         may_pin = self._sandboxes.network is not None and bool(config.mounts)

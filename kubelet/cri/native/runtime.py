@@ -206,7 +206,8 @@ class NativeRuntime:
     async def create_container(
         self, pod_sandbox_id: str, config: criapi.ContainerConfig, sandbox_config: criapi.PodSandboxConfig
     ) -> str:
-        apparmor.refuse_local_profile(config.security, "the native runtime applies no profile")
+        if apparmor.names_profile(config.security):
+            raise apparmor.refusal(config.security, "the native runtime applies no profile")
         if config.cdi_devices:  # most nodes have none
             from minik8s.kubelet.cri import cdi
 

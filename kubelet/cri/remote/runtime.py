@@ -306,8 +306,8 @@ class RemoteRuntime:
         image = await self._images.image_status(config.image)
         if image is None:
             raise ImageNotFound(f"image {config.image} is not on this node")
-        if other_users() or not apparmor.is_enabled():  # CRI-O would ignore the profile
-            apparmor.refuse_local_profile(config.security, "AppArmor is not enabled for the runtime")
+        if apparmor.names_profile(config.security) and (other_users() or not apparmor.is_enabled()):
+            raise apparmor.refusal(config.security, "AppArmor is not enabled for the runtime")  # CRI-O would go on
         if config.security.strict_groups and not self._features.supplemental_groups_policy:
             raise RuntimeServiceError(f"{' '.join(self._version)} does not know supplementalGroupsPolicy: Strict")
         if any(mount.image for mount in config.mounts) and not messages.supports_image_volumes(*self._version):

@@ -453,3 +453,39 @@ async def test_a_sandbox_whose_pod_is_deleted_in_the_queue_never_reaches_the_eng
         await runtime.run_pod_sandbox(POD)
     changes = ("/containers/create", "/containers/c/start", "/containers/c")
     assert [path for path, _, _ in fake.requests if path in changes] == sent
+
+
+@pytest.mark.parametrize("size", [1000, 16400, 100_000])
+async def test_a_long_line_on_a_terminal_gets_no_timestamps_inside(docker, tmp_path, size):
+    """The engine cuts the text after 16 KiB, and replaces the bytes of a character that it cuts."""
+    fake, _, _ = docker
+    parts = [f"{TIME.format(5)} is text".ljust(16384, "x"), "y" * 16383 + "\ufffd", "\ufffd" + "z" * 100]
+    sent = ("".join(f"{TIME.format(1)} {part}" for part in parts) + f"\r\n{TIME.format(2)} next\r\n").encode()
+    fake.send("/containers/c/logs", *(sent[at : at + size] for at in range(0, len(sent), size)), None)
+    pump = logs.LogPump(fake.endpoint, "c", str(tmp_path / "c.log"), LogLimits(), tty=True, follows_to_end=True)
+    await pump.finished(30)
+    await pump.close()
+    assert logged(tmp_path / "c.log") == [f"P {parts[0]}", f"P {parts[1]}", f"F {parts[2]}", "F next"]
+
+
+async def test_each_mount_of_one_image_names_it_differently(docker):
+    fake, runtime, _ = docker
+    image_id = fake.image["Id"] = "sha256:" + "0123456789abcdef" * 4
+    mounts = [Mount(path, "", True, image="data:1") for path in ("/a", "/b", "/c")]
+    sandbox = await runtime.run_pod_sandbox(POD)
+    await runtime.create_container(sandbox, ContainerConfig(ContainerMetadata("main"), "app", mounts=mounts), POD)
+    sources = [mount["Source"] for mount in fake.created[-1]["HostConfig"]["Mounts"] if mount["Type"] == "image"]
+    assert sources == ["data:1", image_id[:-1], image_id[:-2]]
+
+
+async def test_a_local_apparmor_profile_reaches_only_an_engine_that_applies_it(docker):
+    fake, runtime, _ = docker
+    config = ContainerConfig(
+        ContainerMetadata("main"), "app", security=SecurityContext(apparmor_profile="localhost/own")
+    )
+    sandbox = await runtime.run_pod_sandbox(POD)
+    with pytest.raises(RuntimeServiceError, match='Cannot enforce AppArmor profile "own"'):
+        await runtime.create_container(sandbox, config, POD)
+    (await runtime._engine.info())["SecurityOptions"] = ["name=apparmor", "name=seccomp,profile=builtin"]
+    await runtime.create_container(sandbox, config, POD)
+    assert "apparmor=own" in fake.created[-1]["HostConfig"]["SecurityOpt"]

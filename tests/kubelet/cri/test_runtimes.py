@@ -305,3 +305,9 @@ async def test_host_port_forwards_to_the_pod(node: AnyNode) -> None:
     await node.run(sandbox, "while :; do echo pong | nc -l -p 8080; done")
     ask = "until nc 10.98.3.1 8099 < /dev/null | grep pong; do sleep 0.1; done"
     assert await node.output(await node.sandbox("client"), ask, "client") == "pong"
+
+
+async def test_a_container_does_not_run_without_the_apparmor_profile_that_it_names(node: AnyNode) -> None:
+    security = SecurityContext(apparmor_profile="localhost/mk8s-no-such-profile")
+    with pytest.raises(RuntimeServiceError, match=r"(?i)apparmor"):
+        await node.run(await node.sandbox(), "true", security=security)
