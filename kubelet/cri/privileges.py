@@ -2,7 +2,7 @@
 
 - ``root``: namespaces, pod network, cgroups and overlayfs.
 - ``user``: one user namespace per pod, with its own filesystem, PIDs, hostname and IPC. There is a pod network only
-  if we own the node's network namespace, and no limits. Without subordinate ids, a container has only one user.
+  if we own the node's network namespace, and no cgroups. Without subordinate ids, a container has only one user.
 - ``plain``: no user namespaces. Containers are plain processes of the host image, without volumes
   (:mod:`.native.plain`).
 """
@@ -19,7 +19,7 @@ async def detect() -> tuple[str, str]:
     if has_root():
         return "root", ""
     network_note = "" if netns.can_configure() else "share the host's network and "
-    limits = f"not root: pods {network_note}have no resource limits"
+    limits = f"not root: pods {network_note}have no CPU or process limits"
     arguments = ("--user", "--map-root-user", "--mount", "--ipc", "--uts", "--pid", "--fork", "--mount-proc", "true")
     try:
         attempt = await programs.run_async(["unshare", *arguments])

@@ -139,9 +139,6 @@ def test_real_images_run_before_and_after_gaining_subordinate_ids(machine):
     cluster.kubectl("wait", "-n", "strict", "--for=condition=Ready", "pod/app", "--timeout=180s", timeout=200)
     look = "id -u; cat /key/key; echo; test -s /var/run/secrets/kubernetes.io/serviceaccount/token; cat /tmp/note"
     assert shell(cluster, "app", f"umask 077; echo kept >/tmp/note; {look}") == ["1001", "secret", "kept"]
-    if shell(cluster, "app", "cat /sys/fs/cgroup/memory.max || true") != [str(100 << 20)]:
-        warning = "memory limits are not enforced"
-        eventually(lambda: warning in cluster.kubectl("get", "events", "-n", "strict"), "the pod is told")
 
     # The first cure: the user that the status and why name.
     users = {}

@@ -29,7 +29,7 @@ _MOVE_ATTEMPTS = 20
 _ROOT_SHARES = {1: 4096, 2: 1024}
 _DEFAULT_CPU_WEIGHT = 100
 _DEFAULT_CPU_PERIOD = 100_000  # microseconds
-_LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits", "pids": "process limits"}
+_LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits on short peaks", "pids": "process limits"}
 
 
 def detect() -> Hierarchies:

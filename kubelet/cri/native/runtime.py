@@ -95,7 +95,7 @@ class NativeRuntime:
             return
         cgroups.hierarchies = detect() if mode.mode == "root" else detect_delegated()
         if not cgroups.available:
-            logger.warning("no resource limits: %s", cgroups.hierarchies.why_not)
+            logger.warning("no cgroups: %s", cgroups.hierarchies.why_not)
             return
         notes = [describe_missing(cgroups.hierarchies.missing())]
         if mode.mode == "user" and not netns.can_configure():

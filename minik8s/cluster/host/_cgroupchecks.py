@@ -9,13 +9,13 @@ from minik8s.cluster.host.remedies import Command
 from minik8s.componentbase.linux import cgroups
 from minik8s.componentbase.linux.privileges import outer_user
 
-_LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
+_LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits on short peaks", "pids": "process limits"}
 
 
 def _lost_limits(condition: str, missing: list[str]) -> Finding:
     lost = f"{', '.join(_LIMITS[name] for name in missing)} are not enforced"
-    kinds = "resource" if len(missing) == len(_LIMITS) else " or ".join(missing)
-    return Finding(condition, lost, brief=f"pods have no {kinds} limits")
+    kinds = " or ".join({"cpu": "CPU", "pids": "process"}[name] for name in missing if name != "memory")
+    return Finding(condition, lost, brief=f"pods have no {kinds or 'exact memory'} limits")
 
 
 def _absent_controllers(absent: list[str], missing: list[str]) -> Finding:

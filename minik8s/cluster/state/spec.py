@@ -235,7 +235,7 @@ class Spec(Configured):
         from minik8s.componentbase.linux import cgroups  # most commands never get here
 
         has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
-        limits = "" if has_cgroups else "no resource limits, and "
+        limits = "" if has_cgroups else "no CPU or process limits, and "
         return f"pods have {limits}egress for TCP and UDP only; NodePorts answer on 127.0.0.1"
 
     @property

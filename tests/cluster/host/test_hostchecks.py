@@ -392,7 +392,7 @@ def test_a_plain_user_gets_one_line_of_warning(python_on):
     )
     _, said = python_on("nobody; hide iptables nft newuidmap", "-c", code)
     [line] = said.splitlines()
-    assert "NetworkPolicies are not enforced; a container has one user only; pods have no resource limits" in line
+    assert "NetworkPolicies are not enforced; a container has one user only; pods have no CPU or process limits" in line
     assert line.endswith("(fix: mk8s doctor --fix)")
     assert "sudo" not in line
 

@@ -189,7 +189,7 @@ async def test_pods_start_and_are_measured_without_the_memory_controller(native,
     await native.run(await native.sandbox(), "sleep 60", resources=resources)
     (stats,) = await native.runtime.list_container_stats()
     assert stats.memory_working_set_bytes > 0
-    assert "no memory cgroup controller: memory limits are not enforced" in caplog.text
+    assert "no memory cgroup controller: memory limits on short peaks are not enforced" in caplog.text
 
 
 def test_stop_signal_accepts_sigrtmin_and_sigrtmax_offsets():

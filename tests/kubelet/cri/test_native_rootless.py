@@ -32,7 +32,7 @@ def test_rootless_containers_have_their_own_filesystem_and_pid_namespace(home: P
     said = run(home, [], script)
     status = said["status"]
     assert isinstance(status, dict)
-    assert status["RuntimeReady"] == [True, "not root: pods share the host's network and have no resource limits"]
+    assert status["RuntimeReady"] == [True, "not root: pods share the host's network and have no CPU or process limits"]
     assert status["NetworkReady"] == [True, ""]
     log = said["log"]
     assert isinstance(log, list)
