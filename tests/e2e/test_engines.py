@@ -41,7 +41,7 @@ def test_the_first_example_runs_on_docker(tmp_path):
 @pytest.mark.binary("unshare")
 def test_a_plain_user_runs_the_first_example_on_docker(tmp_path):
     with plain_user() as become:
-        cluster = Running(tmp_path / "home", "users-docker", become)
+        cluster = Running(tmp_path / "home", "users-docker", (*become, "env", "MK8S_ALLOW_UNSUPPORTED=1"))
         try:
             run_hello(cluster, "docker", tmp_path)
         finally:

@@ -36,7 +36,7 @@ class Account:
 
     def __init__(self, guest, name):
         self.guest, self.is_root = guest, name == "root"
-        self.command = "sudo ./mk8s" if self.is_root else "./mk8s"
+        self.command = "sudo ./mk8s" if self.is_root else "MK8S_ALLOW_UNSUPPORTED=1 ./mk8s"  # for Docker without root
 
     def mk8s(self, arguments, **options):
         return self.guest.run(f"{self.command} {arguments}", **options).stdout

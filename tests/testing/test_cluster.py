@@ -177,12 +177,12 @@ def test_restore_brings_back_an_owner_and_its_dependents(
 
 
 def test_warnings_of_the_cluster_file_and_of_manifests_are_printed(tmp_path, capsys):
-    (tmp_path / "cluster.yaml").write_text("{nodes: [], featureGates: {A: true}}")
+    (tmp_path / "cluster.yaml").write_text("{nodes: [], flags: {kubelet: {max-pods: 5}}}")
     with Cluster(config=tmp_path / "cluster.yaml") as made:
         made.apply({"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "old"}})
         assert made.nodes == []
     printed = capsys.readouterr().err
-    assert "cluster.yaml: featureGates has no effect" in printed
+    assert "cluster.yaml: flags.kubelet has no effect" in printed
     assert "Warning: v1 Endpoints is deprecated" in printed
 
 

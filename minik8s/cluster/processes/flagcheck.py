@@ -9,6 +9,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
+from minik8s.cluster.unsupported import Unapplied, note_effect
 from minik8s.componentbase.host import programs
 from minik8s.componentbase.upstream import Setting, Unsupported, unimplemented_flags
 
@@ -30,7 +31,7 @@ class _InvalidFlags(ClusterError):
 
 
 def check(flag_sets: FlagSets, droppable: set[str], notes: list[str]) -> None:
-    """Raise ClusterError for a flag that its component refuses. Remove a ``droppable`` one instead, with a note."""
+    """Raise ClusterError for a flag that its component refuses. Remove a ``droppable`` one instead, as unapplied."""
     known = _drop_unsupported(flag_sets, droppable, notes)
     for component, flags in flag_sets:
         unknown = [name for name in flags if name not in known[component]]
@@ -42,7 +43,7 @@ def check(flag_sets: FlagSets, droppable: set[str], notes: list[str]) -> None:
             if name not in droppable:
                 raise _unknown_flag(component, name, known[component])
             del flags[name]
-            notes.append(f"--{name} of {component} has no effect: it has no such flag here")
+            notes.append(Unapplied(f"--{name} of {component} cannot be applied: it has no such flag; leave it out"))
 
 
 def validate(process: Process) -> None:
@@ -65,7 +66,7 @@ def _check_unimplemented(
         componentpatches.check_droppable(setting, name, flags.pop(setting.flag), notes)
         return
     try:
-        setting.check(name, flags[setting.flag], notes.append)
+        note_effect(setting, name, flags[setting.flag], notes)
     except Unsupported as error:
         raise _InvalidFlags(component, f"argument --{setting.flag}: {error}") from None
 
@@ -88,7 +89,7 @@ def _drop_unsupported(flag_sets: FlagSets, droppable: set[str], notes: list[str]
             for component, flags in flag_sets:
                 if component == error.component:
                     flags.pop(unsupported["name"], None)
-            notes.append(f"--{unsupported['name']} of {error.component} has no effect: {unsupported['why']}")
+            notes.append(Unapplied(f"--{unsupported['name']} of {error.component} is {unsupported['why']}"))
 
 
 def _known_flags(flag_sets: FlagSets) -> dict[str, set[str]]:

@@ -5,13 +5,16 @@ declare. A table has sections, each headed ``[STATUS] REASON``:
 
 - ``implemented``: the component declares the flag.
 - ``fixed``: accepted with the listed values, which describe what the component does anyway. Others are refused.
-- ``guarded``: like ``fixed``, but it can restrict access, so not even a kubeadm patch may drop a refused value.
-- ``ignored``: accepted with a warning. Nothing that restricts access belongs here.
+- ``guarded``: like ``fixed``, but it can restrict access, so a refused value is never dropped.
+- ``ignored``: accepted with a warning, because it changes no result.
+- ``unapplied``: it would change a result, so ``up`` refuses it. A component only warns, as it may have it from an
+  earlier release. Nothing that restricts access belongs here.
 
 An entry is ``FLAG:FIELD=VALUE|VALUE``; each part is optional, and the value ``*`` stands for any. As upstream, a field
 that is zero has its default, unless it is a pointer, written ``*FIELD``. ``include NAME`` adds a shared table.
 
 ``gates.txt`` lists feature gates in the same format, as ``on``, ``off``, ``internal``, ``partial`` or ``missing``.
+``node_gates.txt`` lists those that upstream's nodes read.
 """
 
 import sys
@@ -50,7 +53,7 @@ class Setting(NamedTuple):
             value = ",".join(_unmatched_gates(value, report))
         if self.status == "implemented" or not value or any(_matches(value, accepted) for accepted in self.values):
             return
-        if self.status == "ignored":
+        if self.status in ("ignored", "unapplied"):
             report(f"{name} has no effect: {self.reason}")
             return
         remedy = f"use {' or '.join(self.values)}" if self.values else "leave it out"
@@ -78,6 +81,10 @@ def settings(component: str) -> Iterator[Setting]:
 def unimplemented_flags(component: str) -> dict[str, Setting]:
     """Return the flags that only upstream's component declares, by name."""
     return {entry.flag: entry for entry in settings(component) if entry.flag and entry.status != "implemented"}
+
+
+def is_listed(table: str, name: str) -> bool:
+    return any(entry.flag == name for entry in settings(table))
 
 
 def gate_matches(name: str, enabled: bool) -> bool:

@@ -38,7 +38,8 @@ def test_table_has_all_of_upstreams_flags_and_agrees_with_the_component(componen
     assert upstream.unimplemented_flags(component).keys().isdisjoint(declared)
     assert {setting.flag for setting in table if setting.status == "implemented"} <= declared | {""}
     for setting in table:
-        assert setting.status == "implemented" or (setting.status in ("fixed", "guarded", "ignored") and setting.reason)
+        assert setting.status in ("implemented", "fixed", "guarded", "ignored", "unapplied")
+        assert setting.status == "implemented" or setting.reason
 
 
 @pytest.mark.parametrize("component", ["scheduler", "kubelet", "proxy"])
@@ -53,7 +54,7 @@ def test_no_access_control_is_ignored(component):
     restricting = re.compile("anonymous|authoriz|^admission|-ttl$|^tls|^client-ca|encryption|handler|read-only-port")
     for setting in upstream.settings(component):
         if restricting.search(setting.flag or setting.field.lower()) and setting.flag != "kubelet-read-only-port":
-            assert setting.status != "ignored", setting
+            assert setting.status not in ("ignored", "unapplied"), setting
             assert "*" not in setting.values, setting
 
 

@@ -3,7 +3,7 @@
 import copy
 from pathlib import Path
 
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import ipv6
 from minik8s.cluster.operations.nodes import membership
@@ -16,6 +16,11 @@ from minik8s.cluster.state.spec import RUNTIMES, Spec
 from minik8s.cluster.state.variants import Bridged, ExternalStore, Joined, Worker, best_network
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
+
+_DOCKER_WITHOUT_ROOT = (
+    "without root, --runtime docker gives pods no cluster DNS and no ClusterIPs, so their calls to Services would go "
+    "to this machine's network: use --provider compose, or sudo, or leave out --runtime docker"
+)
 
 
 def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error: str) -> Spec:
@@ -132,6 +137,8 @@ def _check_dual_stack(options: UpOptions, netns_error: str) -> None:
 
 
 def _new_spec(name: str, options: UpOptions, netns_error: str) -> Spec:
+    if options.runtime == "docker" and options.nodes != 0 and not has_root():
+        unsupported.refuse([unsupported.Unapplied(_DOCKER_WITHOUT_ROOT)])
     default_members = 0 if options.config.layout else 1
     return Spec.create(
         name,

@@ -11,7 +11,7 @@ from minik8s.cluster.operations.lifecycle.down import down
 from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.planning.config import loader, settings
-from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Node
+from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import inventory
@@ -44,8 +44,6 @@ class KindCluster(ClusterConfigFile):
         for node in self._nodes:
             node.role = node.role or "control-plane"
         self._version = _version([image or node.image for node in self._nodes if node.role == "control-plane"])
-        if self._version:
-            notes = [note for note in notes if IGNORED_FIELDS["nodes[].image"] not in note]
         self._prepare(file, config, notes, {}, self._version)
         self._folder = Path.cwd()  # kind resolves a relative hostPath from there
 

@@ -5,7 +5,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.host.networking import ports, proxymode
 from minik8s.cluster.operations.lifecycle import flags
 from minik8s.cluster.operations.lifecycle.up import Result, UpOptions, up
@@ -47,6 +47,7 @@ class ClusterConfigFile:
         if version:
             upstream = dict.fromkeys(CONTROL_PLANE, version) | upstream
         flags.check(self._config, self.notes, upstream)
+        unsupported.refuse(self.notes)
         files = [("images", image) for image in self._config.images if images.can_only_be_a_file(image)]
         files += [("manifests", manifest) for manifest in self._config.manifests if "://" not in manifest]
         missing = [f"{file}: {field}: {name}: there is no such file" for field, name in files if self._is_missing(name)]
@@ -78,13 +79,15 @@ class ClusterConfigFile:
         if stored and isinstance(stored.role, Joined):
             progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
             return up(options, progress)
-        options.config |= ClusterConfig(podnetwork.settings(self._config, stored, progress.note))
+        options.runtime = options.runtime or self._config.runtime
+        notes = settings.unread_mounts(self._config, options.runtime or _runtime(options, stored))
+        options.config |= ClusterConfig(podnetwork.settings(self._config, stored, notes.append))
         if options.service_cidr is None:
-            options.service_cidr = podnetwork.service_cidr(self._config, stored, progress.note)
+            options.service_cidr = podnetwork.service_cidr(self._config, stored, notes.append)
+        _report(notes, progress)
         self._fill_nodes(options)
         _check_proxy_mode(options, progress)
         self._fill_control_plane(options)
-        options.runtime = options.runtime or self._config.runtime
         options.layout = options.layout or self._config.layout
         _check_names(options, stored.all_node_names if stored else [])
         published = stored.config.published if stored else []
@@ -95,7 +98,7 @@ class ClusterConfigFile:
         result = up(options, progress)
         if options.dry_run:
             return result
-        for note in (*chosen_ports, *settings.unread_mounts(self._config, result.spec.runtime)):
+        for note in chosen_ports:
             progress.note(note)
         asyncio.run(nodes.sync_labels_and_taints(result.home, dict(options.config.registrations)))
         self._load_images(result.home, progress)
@@ -105,8 +108,7 @@ class ClusterConfigFile:
         self, orchestrator: Orchestrator, options: UpOptions, progress: Progress, *, has_image: bool = False
     ) -> Result:
         config = self._config
-        for note in (*self.notes, *orchestrator.configure(options, config, self._folder, has_image=has_image)):
-            progress.note(note)
+        _report([*self.notes, *orchestrator.configure(options, config, self._folder, has_image=has_image)], progress)
         wanted = ClusterConfig(settings.from_config(config, options.name, self._folder))
         result = up(options, progress)
         if config.nodes and not options.dry_run:
@@ -160,6 +162,19 @@ class ClusterConfigFile:
         """Resolve ``text`` relative to the configuration file if that file exists; otherwise return it unchanged."""
         relative = self._folder / text
         return str(relative) if os.path.exists(relative) else text
+
+
+def _report(notes: list[str], progress: Progress) -> None:
+    unsupported.refuse(notes)
+    for note in notes:
+        progress.note(note)
+
+
+def _runtime(options: UpOptions, stored: Spec | None) -> str:
+    """Return the runtime of a cluster for which neither the file nor ``--runtime`` names one."""
+    if stored:
+        return stored.runtime
+    return "containerd" if options.endpoint else "native"
 
 
 def _odd_member_count(members: int) -> int:

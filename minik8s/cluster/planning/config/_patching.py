@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery.patch import PatchError, json_merge, json_patch
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config.schema import Cluster, Node
+from minik8s.cluster.unsupported import Unapplied
 from minik8s.componentbase.formats import reader
 
 FIELD = "kubeadmConfigPatches"
@@ -177,8 +178,7 @@ def _with_maps(section: Any, notes: list[str], name: str = "") -> Any:
     for item in section:
         flag = str(item["name"])
         if flag in arguments:
-            notes.append(
-                f"{FIELD}: --{flag}={arguments[flag]} has no effect: a flag is passed once, with its last value"
-            )
+            remedy = "a flag is passed once; give it one value, or join a list with commas"
+            notes.append(Unapplied(f"{FIELD}: --{flag}={arguments[flag]} cannot be applied: {remedy}"))
         arguments[flag] = item.get("value")
     return arguments

@@ -9,6 +9,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config._patching import FIELD
 from minik8s.cluster.planning.config.kubeadm import set_default_flags
 from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.unsupported import Unapplied, note_effect
 from minik8s.componentbase.upstream import Setting, Unsupported, fields
 
 _COMPONENTS = {"KubeletConfiguration": "kubelet", "KubeProxyConfiguration": "proxy"}
@@ -33,7 +34,8 @@ def apply(config: Cluster, notes: list[str], upstream: Collection[str]) -> None:
         if not patches:
             continue
         if component in upstream:
-            notes.append(f"{FIELD}: {kind} has no effect with upstream's {component}: set its flags below flags:")
+            remedy = "set its flags below flags:"
+            notes.append(Unapplied(f"{FIELD}: {kind} cannot be applied to upstream's {component}: {remedy}"))
             continue
         try:
             flags = _flags(kind, patches, notes)
@@ -43,18 +45,18 @@ def apply(config: Cluster, notes: list[str], upstream: Collection[str]) -> None:
         if mode in KERNEL_MODES:
             config.networking = config.networking.model_copy(update={"kubeProxyMode": mode})
         elif mode:
-            notes.append(f"{FIELD}: mode of {kind} has no effect: the modes are {', '.join(KERNEL_MODES)}")
+            notes.append(Unapplied(f"{FIELD}: mode of {kind} cannot be applied: use {' or '.join(KERNEL_MODES)}"))
         set_default_flags(config, config.flags, component, flags, notes)
 
 
 def check_droppable(setting: Setting, name: str, value: str, notes: list[str]) -> None:
     """Check a setting of a patch, and note it if it has no effect. Raises ClusterError if it would restrict access."""
     try:
-        setting.check(name, value, notes.append)
+        note_effect(setting, name, value, notes)
     except Unsupported as error:
         if setting.status == "guarded":
             raise ClusterError(f"{name} is {error}") from None
-        notes.append(f"{name} has no effect: {error}")
+        notes.append(Unapplied(f"{name} is {error}"))
 
 
 def _flags(kind: str, patches: list[dict[str, Any]], notes: list[str]) -> dict[str, str]:
@@ -66,13 +68,13 @@ def _flags(kind: str, patches: list[dict[str, Any]], notes: list[str]) -> dict[s
     for path, setting, value in fields.walk(_COMPONENTS[kind], document):
         name = f"{FIELD}: {path} of {kind}"
         if setting is None:
-            notes.append(f"{name} has no effect: there is no such field")
+            notes.append(f"{name} has no effect, as with kubeadm: there is no such field")
             continue
         text = fields.flag_value(setting, value)
         if text is None or text == _KUBEADM_VALUES.get(setting.flag):
             continue
         if setting.flag in _OWN_FLAGS:
-            notes.append(f"{name} has no effect: the cluster sets it")
+            notes.append(Unapplied(f"{name} cannot be applied: the cluster sets it; leave it out"))
         elif setting.status == "implemented":
             flags[setting.flag] = text
         else:

@@ -8,17 +8,27 @@ from collections.abc import Iterable
 from typing import Any
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.config import kindfields
+from minik8s.cluster.unsupported import Unapplied
 
 _Node = dict[str, Any]
 _PORT = re.compile(r"(?:(?P<address>[\d.]+):)?(?P<host>\d+(?:-\d+)?):(?P<node>\d+(?:-\d+)?)(?:/(?P<protocol>tcp|udp))?")
 _FILTER = re.compile(
     r"(?P<group>server|agent|loadbalancer|all)s?(?::(?P<subset>\*|\d*-\d*|\d+(?:,\d+)*,?))?(?::(?:proxy|direct))?"
 )
+_LOOPBACK_API = ("hostIP", "127.0.0.1")
 _MAX_NODES = 100
 _HIGHEST_PORT = 65535
 #: Each published port takes a socket of one process. This covers all NodePorts.
 _MAX_PORTS = 3000
 _KNOWN = {"apiVersion", "kind", "metadata", "name", "servers", "agents", "ports", "kubeAPI", "options"}
+#: Fields that say only how k3d itself runs its containers.
+_INSTALLATION = ("network", "subnet", "token", "options.k3d", "options.kubeconfig", "options.runtime.labels")
+#: The add-on that stands for each part of k3s.
+_ADDONS = {
+    "coredns": "dns", "local-storage": "storage", "metrics-server": "metrics", "servicelb": "loadBalancer",
+    "traefik": "ingress",
+}  # fmt: skip
 
 
 def is_k3d_config(document: dict[str, Any]) -> bool:
@@ -50,12 +60,11 @@ def _translated(document: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
     api = document.get("kubeAPI") or {}
     api_port = _integer(api.get("hostPort") or 0, "kubeAPI.hostPort", 0, _HIGHEST_PORT)
     config: dict[str, Any] = {"name": name, "nodes": nodes, "networking": {"apiServerPort": api_port}}
-    service_ranges = [_service_range(entry) for entry in _k3s_options(document).get("extraArgs") or []]
-    if any(service_ranges):
-        config["networking"]["serviceSubnet"] = list(filter(None, service_ranges))[-1]
+    for entry in _k3s_options(document).get("extraArgs") or []:
+        notes += _apply_argument(str(entry.get("arg") if isinstance(entry, dict) else entry), config)
     if api.get("host"):
         config["listen"] = [api["host"]]
-    return config, notes + _nested_field_notes(document) + _ignored_field_notes(document)
+    return config, notes + _nested_field_notes(document) + _unread_field_notes(document)
 
 
 def _new_nodes(cluster: str, role: str, count: int) -> list[_Node]:
@@ -67,11 +76,17 @@ def _k3s_options(document: dict[str, Any]) -> dict[str, Any]:
     return (document.get("options") or {}).get("k3s") or {}
 
 
-def _service_range(entry: Any) -> str:
-    """Return the value of an entry of ``extraArgs`` if it is k3s's ``--service-cidr``."""
-    argument = entry.get("arg") if isinstance(entry, dict) else entry
-    flag, _, value = str(argument).partition("=")
-    return value if flag == "--service-cidr" else ""
+def _apply_argument(argument: str, config: dict[str, Any]) -> list[str]:
+    """Add an argument of k3s to ``config``. Return a note if it has no counterpart."""
+    flag, _, value = argument.partition("=")
+    parts = value.split(",")
+    if flag == "--service-cidr":
+        config["networking"]["serviceSubnet"] = value
+    elif flag == "--disable" and _ADDONS.keys() >= set(parts):
+        config.setdefault("addons", {}).update({_ADDONS[part]: False for part in parts})
+    else:
+        return [Unapplied(f"options.k3s.extraArgs: {flag} cannot be applied: leave it out")]
+    return []
 
 
 def _label(entry: dict[str, Any], nodes: list[_Node], servers: int) -> list[str]:
@@ -83,26 +98,26 @@ def _label(entry: dict[str, Any], nodes: list[_Node], servers: int) -> list[str]
     return [] if selected else [f"node label {entry['label']} has no effect: its filters select no node"]
 
 
-def _ignored_field_notes(document: dict[str, Any]) -> list[str]:
-    options = document.get("options") or {}
-    ignored = sorted(document.keys() - _KNOWN)
-    ignored += [f"options.{key}" for key in sorted(options.keys() - {"k3s"})]
-    k3s = _k3s_options(document)
-    arguments = k3s.get("extraArgs") or []
-    has_service_range = any(map(_service_range, arguments))
-    read = {"nodeLabels", "extraArgs"} if has_service_range else {"nodeLabels"}
-    ignored += [f"options.k3s.{key}" for key in sorted(k3s.keys() - read)]
-    if has_service_range:
-        others = [number for number, entry in enumerate(arguments) if not _service_range(entry)]
-        ignored += [f"options.k3s.extraArgs[{number}]" for number in others]
-    return [f"{field} has no effect: it applies only to k3d's containers or to k3s" for field in ignored]
+def _unread_field_notes(document: dict[str, Any]) -> list[str]:
+    unread = {key: value for key, value in document.items() if key not in _KNOWN}
+    k3s = {key: value for key, value in _k3s_options(document).items() if key not in ("nodeLabels", "extraArgs")}
+    unread["options"] = (document.get("options") or {}) | {"k3s": k3s}
+    notes = []
+    for path, value in kindfields.leaves(unread):
+        name = ".".join(path)
+        if any(f"{name}.".startswith(f"{field}.") for field in _INSTALLATION):
+            notes.append(f"{name} has no effect: it applies only to k3d's containers")
+        elif value:
+            notes.append(Unapplied(f"{name} cannot be applied: leave it out, or write a cluster file of minik8s"))
+    return notes
 
 
 def _nested_field_notes(document: dict[str, Any]) -> list[str]:
     """Return a note for each unknown field in the sections that we translate, such as a misspelt ``nodeFilters``."""
+    api = {key: value for key, value in (document.get("kubeAPI") or {}).items() if (key, value) != _LOOPBACK_API}
     sections = (
         ("metadata", [document.get("metadata") or {}], ["name"]),
-        ("kubeAPI", [document.get("kubeAPI") or {}], ["host", "hostPort"]),
+        ("kubeAPI", [api], ["host", "hostPort"]),
         ("ports[]", document.get("ports") or [], ["port", "nodeFilters"]),
         ("options.k3s.nodeLabels[]", _k3s_options(document).get("nodeLabels") or [], ["label", "nodeFilters"]),
     )
@@ -110,7 +125,7 @@ def _nested_field_notes(document: dict[str, Any]) -> list[str]:
     for path, entries, known in sections:
         unknown = set().union(*entries).difference(known)
         for field in sorted(unknown):
-            notes.append(f"{path}.{field} has no effect: the fields that are read are {', '.join(known)}")
+            notes.append(Unapplied(f"{path}.{field} cannot be applied: the fields here are {', '.join(known)}"))
     return notes
 
 

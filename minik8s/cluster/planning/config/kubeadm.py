@@ -2,7 +2,7 @@
 
 :mod:`._patching` patches each node's documents as kind does. This module reads those that kubeadm would read: the first
 control-plane node runs ``kubeadm init``, and every other node takes only its JoinConfiguration. Most patches set
-``extraArgs`` or ``nodeRegistration``; other fields produce a note. File paths in flags refer to kind's node container,
+``extraArgs`` or ``nodeRegistration``; others are unapplied. File paths in flags refer to kind's node container,
 and are mapped back to the host through ``extraVolumes`` and ``extraMounts``. Patches of a component's own configuration
 are left to :mod:`.componentpatches`.
 """
@@ -14,9 +14,10 @@ from pydantic import ValidationError
 
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.config import _patching
+from minik8s.cluster.planning.config import _patching, kindfields
 from minik8s.cluster.planning.config._patching import FIELD, Document
 from minik8s.cluster.planning.config.schema import Cluster, Networking, Node, Taint
+from minik8s.cluster.unsupported import Unapplied
 
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllers", "scheduler": "scheduler"}
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")  # always in the certificate
@@ -45,6 +46,12 @@ _KUBEADM_VALUES = {
     "tls-cert-file": f"{_PKI}/apiserver.crt",
     "tls-private-key-file": f"{_PKI}/apiserver.key",
 }
+#: Fields that say only how kubeadm itself runs, and where the store's data and the components' images are.
+_INSTALLATION = (
+    "apiServer.timeoutForControlPlane", "dns.imageRepository", "etcd.local.dataDir", "etcd.local.imageRepository",
+    "etcd.local.extraArgs.unsafe-no-fsync", "imageRepository", "nodeRegistration.criSocket", "timeouts",
+    "nodeRegistration.ignorePreflightErrors", "nodeRegistration.imagePullPolicy", "nodeRegistration.imagePullSerial",
+)  # fmt: skip
 _KUBECONFIG_FLAGS = ("kubeconfig", "authentication-kubeconfig", "authorization-kubeconfig")
 _KUBEADM_VALUES_OF = {
     "apiserver": {"secure-port": "6443"},
@@ -92,12 +99,17 @@ def _merge(config: Cluster, notes: list[str], kubernetes_version: str, kind_vers
         if node is first:
             _apply_cluster_documents(documents, first, config, notes)
         kind = "InitConfiguration" if node is first else _JOIN
-        _apply_node_document(kind, documents[kind], node, config, notes)
+        _apply_node_document(documents[kind], node, config, notes)
 
 
-def _note_unread(section: dict[str, Any], known: set[str], name: str, notes: list[str]) -> None:
-    if unread := sorted(section.keys() - known):
-        notes.append(f"{FIELD}: {', '.join(unread)} of {name} has no effect")
+def _note_unread(section: dict[str, Any], known: set[str], prefix: str, notes: list[str]) -> None:
+    """Add a note for each field of a section that is not ``known``. ``prefix`` is the section's path, with its dot."""
+    for path, value in kindfields.leaves({key: section[key] for key in section if key not in known}):
+        name = prefix + ".".join(path)
+        if any(f"{name}.".startswith(f"{field}.") for field in _INSTALLATION):
+            notes.append(f"{FIELD}: {name} has no effect: kubeadm does not install this cluster")
+        elif value not in (None, "", []):
+            notes.append(Unapplied(f"{FIELD}: {name} cannot be applied: leave it out"))
 
 
 def set_default_flags(config: Cluster, flags: Any, component: str, values: dict[str, str], notes: list[str]) -> None:
@@ -118,14 +130,14 @@ def _apply_cluster_documents(documents: dict[str, Document], first: Node, config
     mounts = {mount.containerPath: mount.hostPath for mount in first.extraMounts}
     for name, component in _COMPONENTS.items():
         section = changes.get(name, {})
-        _note_unread(section, {"certSANs", "extraArgs", "extraVolumes"}, name, notes)
+        _note_unread(section, {"certSANs", "extraArgs", "extraVolumes"}, f"{name}.", notes)
         config.listen += [str(host) for host in section.get("certSANs", ()) if host and host not in _LOOPBACK]
         volumes = {str(item.get("mountPath")): str(item.get("hostPath")) for item in section.get("extraVolumes", ())}
         arguments = _arguments(section.get("extraArgs", {}))
         values = {flag: _outer_path(_outer_path(value, volumes), mounts) for flag, value in arguments.items()}
         set_default_flags(config, config.flags, component, _without_restated(component, values), notes)
     _apply_networking(changes.get("networking", {}), config, notes)
-    _note_unread(changes, {"networking", *_COMPONENTS}, "ClusterConfiguration", notes)
+    _note_unread(changes, {"networking", *_COMPONENTS}, "", notes)
 
 
 def _apply_networking(networking: dict[str, Any], config: Cluster, notes: list[str]) -> None:
@@ -136,13 +148,13 @@ def _apply_networking(networking: dict[str, Any], config: Cluster, notes: list[s
     except ValidationError as error:
         raise ClusterError(f"{FIELD}: networking: {error.errors()[0]['msg']}") from None
     restated = {"dnsDomain"} if networking.get("dnsDomain") == "cluster.local" else set()
-    _note_unread(networking, {*subnets, *restated}, "networking", notes)
+    _note_unread(networking, {*subnets, *restated}, "networking.", notes)
 
 
-def _apply_node_document(kind: str, document: Document, node: Node, config: Cluster, notes: list[str]) -> None:
+def _apply_node_document(document: Document, node: Node, config: Cluster, notes: list[str]) -> None:
     registration = document.changes.get("nodeRegistration", {})
-    _note_unread(document.changes, {"nodeRegistration"}, kind, notes)
-    _note_unread(registration, {"kubeletExtraArgs", "taints"}, "nodeRegistration", notes)
+    _note_unread(document.changes, {"nodeRegistration"}, "", notes)
+    _note_unread(registration, {"kubeletExtraArgs", "taints"}, "nodeRegistration.", notes)
     all_arguments = document.fields.get("nodeRegistration", {}).get("kubeletExtraArgs", {})
     _replace_labels(node, str(all_arguments.get("node-labels", "")), notes)
     if "taints" in registration:  # an empty list leaves a control-plane node untainted

@@ -2,17 +2,16 @@
 
 import difflib
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from types import UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
 from pydantic import BaseModel, ValidationError
 
-from minik8s._proxymodes import KERNEL_MODES
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import k3d, kubeadm
-from minik8s.cluster.planning.config.schema import IGNORED_FIELDS, Cluster, Flags
+from minik8s.cluster.planning.config.schema import Cluster, Flags
 from minik8s.componentbase.formats import reader
 
 _MAX_BYTES = 1 << 20
@@ -23,11 +22,10 @@ _KIND = reader.Dialect(reader.KUBECTL.value, str)
 #: Pydantic reports every copy of an error that aliases repeat.
 _LIMITS = reader.Limits(nodes=50_000, aliased_nodes=20_000)
 _MAX_ERRORS = 20
-_FOR_UPSTREAM = ("featureGates", "runtimeConfig")
 
 
 def read(file: Path, kubernetes_version: str = "", kind_version: str = "") -> tuple[Cluster, list[str]]:
-    """Read a configuration file (``-`` for standard input) and return it with a note for each ignored field.
+    """Read a configuration file (``-`` for standard input) and return it with a note for each patch or entry without effect.
 
     The versions select the patches, as :func:`kubeadm.merge` describes. Raises ClusterError listing all errors.
     """
@@ -42,7 +40,7 @@ def read(file: Path, kubernetes_version: str = "", kind_version: str = "") -> tu
         _restore_strings(document.value, reader.document(data, str(file), reader.VERBATIM).value)
         config = _validate(document.value, document, file)
     kubeadm.merge(config, notes, kubernetes_version, kind_version)
-    return config, [*notes, *_ignored_field_notes(config), *_node_notes(config)]
+    return config, [*notes, *_node_notes(config)]
 
 
 def _read_bytes(file: Path) -> bytes:
@@ -190,29 +188,6 @@ def _models(annotation: Any) -> Iterator[type[BaseModel]]:
         yield annotation
     for part in getattr(annotation, "__args__", ()):
         yield from _models(part)
-
-
-# -- fields that only kind uses --
-
-
-def _ignored_field_notes(config: Cluster) -> list[str]:
-    """Return one note for each kind-only field that is set, however many nodes set it."""
-    nodes = config.nodes or []
-    holders: dict[str, Sequence[BaseModel]] = {
-        "": [config],
-        "networking": [config.networking],
-        "nodes[]": nodes,
-        "nodes[].extraMounts[]": [mount for node in nodes for mount in node.extraMounts],
-    }
-    notes = []
-    for path, explanation in IGNORED_FIELDS.items():
-        holder, _, field = path.rpartition(".")
-        if any(getattr(model, field) for model in holders[holder] if field in model.model_fields_set):
-            scope = " on minik8s's own components" if path in _FOR_UPSTREAM else ""
-            notes.append(f"{path} has no effect{scope}: {explanation}")
-    if config.networking.kubeProxyMode not in ("", *KERNEL_MODES):
-        notes.append(f"networking.kubeProxyMode has no effect: the modes are {', '.join(KERNEL_MODES)}")
-    return notes
 
 
 def _node_notes(config: Cluster) -> Iterator[str]:

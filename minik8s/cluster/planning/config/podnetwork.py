@@ -7,6 +7,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.spec import KIND_POD_CIDR, Settings, Spec
+from minik8s.cluster.unsupported import Unapplied
 
 _NODE_PREFIX = 24
 
@@ -18,12 +19,14 @@ def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) 
     ranges = networking.podSubnet.split(",")
     pod_range = next((cidr for cidr in ranges if "." in cidr), default)
     if len(ranges) > 1:
-        note("the IPv6 range of networking.podSubnet has no effect: each cluster gets one of its own")
+        note(
+            Unapplied("the IPv6 range of networking.podSubnet cannot be applied: each cluster gets its own; remove it")
+        )
     if stored:
         if networking.podSubnet and pod_range != stored.cluster_cidr:
-            note(f"networking.podSubnet has no effect: this cluster was created with {stored.cluster_cidr}")
+            note(_fixed("podSubnet", stored.cluster_cidr, stored))
         if networking.disableDefaultCNI != stored.has_own_cni:
-            note("networking.disableDefaultCNI cannot change: this cluster keeps the pod network that it has")
+            note(_fixed("disableDefaultCNI", str(stored.has_own_cni).lower(), stored))
         return {}
     if not pod_range:
         return {}
@@ -36,13 +39,20 @@ def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) 
 
 
 def service_cidr(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> str | None:
-    """Return the Service ranges to ask for. Earlier releases ignored the field, so their clusters get only a note."""
+    """Return the Service ranges to ask for. Earlier releases ignored the field, so for theirs it is unapplied."""
     ranges = config.networking.serviceSubnet
     if ranges and stored and not stored.config.service_subnet:
         if not set(ranges.split(",")) <= set(stored.service_cidrs.split(",")):
-            note(f"networking.serviceSubnet has no effect: this cluster was created with {stored.service_cidrs}")
+            note(_fixed("serviceSubnet", stored.service_cidrs, stored))
         return None
     return ranges or None
+
+
+def _fixed(field: str, value: str, stored: Spec) -> Unapplied:
+    return Unapplied(
+        f"networking.{field} cannot change: this cluster was created with {value}; write that, "
+        f"or delete the cluster and its data with mk8s down --name {stored.name} --purge"
+    )
 
 
 def _check_size(pod_range: str, config: Cluster) -> None:

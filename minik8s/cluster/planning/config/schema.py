@@ -1,6 +1,6 @@
 """The schema of the cluster configuration file. Fields have kind's names (``v1alpha4``) wherever kind has them.
 
-Fields that only matter to kind are accepted with a note (:data:`IGNORED_FIELDS`); unknown fields are rejected.
+:mod:`.kindfields` judges the fields that have no counterpart here. Unknown fields are rejected.
 """
 
 import re
@@ -27,20 +27,6 @@ Component = Literal["etcd", "apiserver", "scheduler", "controllers", "kubelet", 
 _FLAG = re.compile(r"[a-z][a-z0-9-]*")
 _MIN_MEMORY = 1 << 20
 _MAX_MEMORY = 1 << 50
-
-_NO_CONTAINERD = "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d"
-#: kind's fields that have no effect here, each with the explanation shown to the user.
-IGNORED_FIELDS = {
-    "featureGates": "they have no feature gates (see docs/reference/compatibility.md); upstream's get them",
-    "runtimeConfig": "all implemented APIs are always served; upstream's API server gets it",
-    "containerdConfigPatches": _NO_CONTAINERD,
-    "containerdConfigPatchesJSON6902": _NO_CONTAINERD,
-    "networking.dnsSearch": "pods have the search list of this machine",
-    "nodes[].image": "nodes are not containers, and run minik8s's own version",
-    "nodes[].gpus": "pods get no GPUs",
-    "nodes[].extraMounts[].selinuxRelabel": "files keep their labels",
-    "nodes[].extraMounts[].propagation": "hostPath volumes use the directory itself, with their own mountPropagation",
-}
 
 
 def _flag_value(value: Any) -> Any:
@@ -143,7 +129,7 @@ class Mount(_Model):
     containerPath: Annotated[str, Field(pattern=r"^/[^,=]*$")]
     hostPath: Annotated[str, Field(pattern=r"^[^,=]+$")]
     readOnly: bool = False
-    # Accepted for kind, and ignored
+    # Without a counterpart
     selinuxRelabel: bool = False
     propagation: str = ""
 
@@ -170,7 +156,7 @@ class Node(_Model):
     flags: dict[Literal["kubelet", "proxy"], Flags] = {}
     upstream: dict[Literal["kubelet", "proxy"], str] = {}
     kubeadmConfigPatches: list[str] = []
-    # Accepted for kind, and ignored
+    # Without a counterpart
     image: str = ""
     gpus: str = ""
     kubeadmConfigPatchesJSON6902: list[dict[str, Any]] = []
@@ -184,7 +170,7 @@ class Networking(_Model):
     podSubnet: Annotated[str, AfterValidator(_pod_subnets)] = ""
     disableDefaultCNI: bool = False
     serviceSubnet: Annotated[str, AfterValidator(_service_subnets)] = ""
-    # Accepted for kind, and ignored
+    # Without a counterpart
     dnsSearch: list[str] | None = None
 
 
@@ -282,8 +268,8 @@ class Cluster(_Model):
     # Passed to upstream's components only
     featureGates: dict[str, Any] = {}
     runtimeConfig: dict[str, Any] = {}
-    # Accepted for kind, and ignored
     kubeadmConfigPatchesJSON6902: list[dict[str, Any]] = []
+    # Without a counterpart
     containerdConfigPatches: list[str] = []
     containerdConfigPatchesJSON6902: list[str] = []
 

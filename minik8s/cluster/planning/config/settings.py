@@ -14,6 +14,7 @@ from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.config import ClusterConfig, PortMapping
 from minik8s.cluster.state.spec import Settings
+from minik8s.cluster.unsupported import Unapplied
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _CERTS_D = Path("/etc/containerd/certs.d")
@@ -60,7 +61,7 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
     result.flags = {name: arguments for name, arguments in flags.items() if arguments}
     result.replaced_flags = _replaced_flags(config)
     result.published = _published(nodes, names)
-    if config.networking.kubeProxyMode in KERNEL_MODES:  # the loader has a note for the others
+    if config.networking.kubeProxyMode in KERNEL_MODES:  # kindfields has a note for none
         result.proxy_mode = config.networking.kubeProxyMode
     else:
         result.proxy_mode = IPTABLES.name
@@ -103,12 +104,12 @@ def unread_mounts(config: Cluster, runtime: str) -> list[str]:
     for target in dict.fromkeys(Path(mount.containerPath) for node in nodes for mount in node.extraMounts):
         is_shared = target == _CERTS_D and len(set(_registry_hosts(nodes))) == 1
         if target == _CERTS_D.with_name("config.toml"):
-            notes.append(f"extraMounts: {target} has no effect: mirrors are set in {_CERTS_D}")
+            notes.append(f"extraMounts: {target} cannot be applied: set mirrors in {_CERTS_D}")
         elif target.is_relative_to(_CERTS_D) and runtime == "docker":
-            notes.append(f"extraMounts: {target} has no effect: Docker pulls with its own settings")
+            notes.append(f"extraMounts: {target} cannot be applied: set mirrors and CAs in the Docker engine")
         elif target.is_relative_to(_CERTS_D) and runtime == "containerd" and not is_shared:
-            notes.append(f"extraMounts: the nodes share one containerd, which reads only the first whole {_CERTS_D}")
-    return notes
+            notes.append(f"extraMounts: {target} cannot be applied: nodes share a containerd; mount one {_CERTS_D}")
+    return [Unapplied(note) for note in notes]
 
 
 def _switches(flag: str, switches: dict[str, Any]) -> list[str]:

@@ -24,7 +24,7 @@ def test_patches_are_merged_in_order(tmp_path):
     assert (config.networking.kubeProxyMode, notes) == ("nftables", [])
 
 
-@pytest.mark.parametrize("field", ["readOnlyPort", "kubeAPIQPS", "port", "maxPod"])
+@pytest.mark.parametrize("field", ["kubeAPIQPS", "maxPod"])
 def test_field_without_effect_is_noted(tmp_path, field):
     config, [note] = applied(tmp_path, KUBELET | {field: 7})
     assert f"{field} of KubeletConfiguration has no effect" in note
@@ -33,7 +33,7 @@ def test_field_without_effect_is_noted(tmp_path, field):
 
 def test_upstreams_kubelet_gets_none_of_our_flags(tmp_path):
     config, [note] = applied(tmp_path, KUBELET | {"shutdownGracePeriod": "5s"}, upstream=["kubelet"])
-    assert "no effect with upstream's kubelet" in note
+    assert "cannot be applied to upstream's kubelet" in note
     assert not config.flags
 
 

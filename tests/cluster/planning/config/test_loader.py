@@ -140,15 +140,9 @@ nodes:
 """
 
 
-def test_unsupported_proxy_mode_produces_a_note(tmp_path: Path) -> None:
-    for mode, told in (("ipvs", 0), ("none", 1), ("iptables", 0), ("nftables", 0)):
-        _, notes = read(tmp_path, f"networking: {{kubeProxyMode: {mode}}}")
-        assert len(notes) == told, mode
-
-
 def test_kind_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     config, notes = read(tmp_path, KIND)
-    assert [note.split(" ")[0] for note in notes] == ["nodes[].image"]
+    assert notes == []
     found = settings.from_config(config, "shop", tmp_path)
     assert found["names"] == ["shop-control-plane", "shop-worker", "shop-worker2"]
     master = "node-role.kubernetes.io/control-plane"
@@ -182,13 +176,15 @@ ports:
 - {port: "0.0.0.0:8090:30090/udp", nodeFilters: ["agent:1"]}
 options:
   k3s:
+    extraArgs: [{arg: --disable=traefik}]
     nodeLabels: [{label: tier=front, nodeFilters: ["agent:*"]}]
 """
 
 
 def test_k3d_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     config, notes = read(tmp_path, K3D)
-    assert notes == ["image has no effect: it applies only to k3d's containers or to k3s"]
+    assert notes == ["image cannot be applied: leave it out, or write a cluster file of minik8s"]
+    assert not config.addons.ingress
     assert (config.name, config.networking.apiServerPort) == ("shop", 6445)
     found = settings.from_config(config, "shop", tmp_path)
     assert found["names"] == ["k3d-shop-server-0", "k3d-shop-agent-0", "k3d-shop-agent-1"]

@@ -14,25 +14,14 @@ K3D = "apiVersion: k3d.io/v1alpha5\n"
     [
         ("name: a\n---\netcd: 3", "has no effect: only the first is read"),
         ("name: a\n---\n[", "the rest is invalid"),
-        ("featureGates: {A: true}", "featureGates has no effect on minik8s's own components"),
-        (
-            "nodes: [{extraMounts: [{hostPath: a, containerPath: /a, propagation: Bidirectional}]}]",
-            "propagation has no",
-        ),
         ("nodes: [{zone: a, labels: {topology.kubernetes.io/zone: b}}]", "zone has no effect: zone is a"),
         ("nodes: []\nflags: {kubelet: {max-pods: 5}}", "flags.kubelet has no effect until a node is added"),
         (patches(registration("JoinConfiguration", taints=[])), "JoinConfiguration has no effect: it selects no node"),
-        (patches(registration(name="box")), "name of nodeRegistration has no effect"),
-        (patches({"kind": "InitConfiguration", "skipPhases": ["addon"]}), "skipPhases of InitConfiguration has no"),
-        (patches(api_server(extraEnvs=[])), "extraEnvs of apiServer has no effect"),
         (patches(api_server(extraArgs={"v": 4})) + "flags: {apiserver: {v: 2}}", "--v=4 of apiserver has no effect"),
-        (patches(api_server(extraArgs=[{"name": "v", "value": n} for n in "12"])), "--v=1 has no effect"),
         (
             patches(registration(kubeletExtraArgs={"node-labels": "a=b"})) + "nodes: [{labels: {a: c}}]",
             "the label a=c has no effect",
         ),
-        (K3D + "kubeAPI: {hostIP: 0.0.0.0}", "kubeAPI.hostIP has no effect"),
-        (K3D + "ports: [{port: '80:80', nodeFilter: ['agent:0']}]", "ports[].nodeFilter has no effect"),
         (K3D + "options: {k3s: {nodeLabels: [{label: a=b, nodeFilters: ['agent:*']}]}}", "select no node"),
     ],
 )

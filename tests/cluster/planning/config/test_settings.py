@@ -109,7 +109,7 @@ def test_unknown_flag_is_rejected_unless_it_came_from_a_kubeadm_patch() -> None:
     assert (config.flags, len(notes)) == ({"scheduler": {}}, 1)
 
 
-def test_unsupported_value_from_a_kubeadm_patch_is_only_noted():
+def test_unsupported_value_from_a_kubeadm_patch_is_removed_as_unapplied():
     config = Cluster.model_validate({"flags": {"apiserver": {"feature-gates": "Magic=true", "event-ttl": "5m"}}})
     with pytest.raises(ClusterError, match="--feature-gates: not supported: Magic=true"):
         flags.check(config, [])
@@ -117,7 +117,7 @@ def test_unsupported_value_from_a_kubeadm_patch_is_only_noted():
     notes = []
     flags.check(config, notes)
     assert config.flags == {"apiserver": {"event-ttl": "5m"}}
-    assert notes[0].startswith("--feature-gates of apiserver has no effect: not supported: Magic=true")
+    assert notes[0].startswith("--feature-gates of apiserver is not supported: Magic=true")
 
 
 def test_invalid_flag_value_is_rejected_before_start() -> None:
