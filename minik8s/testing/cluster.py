@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.operations.health.status import Status, status_of
 from minik8s.cluster.operations.lifecycle import temporary
@@ -46,6 +46,11 @@ from minik8s.testing.report import FailureReporter
 #: Aliases, because the method ``Cluster.list`` shadows the builtin.
 Names: TypeAlias = list[str]
 Found: TypeAlias = list[Object]
+
+_NEEDS_LINUX = (
+    "containers need Linux, so the default node would only pretend to run pods: for real ones pass "
+    '--mk8s-provider=compose (provider="compose"), or ask for @pytest.mark.cluster(hollow_nodes=1) or (nodes=0)'
+)
 
 
 class ExternalClusterError(ClusterError):
@@ -79,7 +84,8 @@ class Cluster:
     nothing. The ``namespace`` attribute is the default namespace. ``faults`` starts it for fault injection. All
     methods block, and any thread may call them.
 
-    On macOS the default node is a hollow one. With ``provider="compose"`` its pods are real, in Docker.
+    On macOS, choose ``provider="compose"`` for real pods, ``hollow_nodes=1`` for pods that run no program, or
+    ``nodes=0``.
     """
 
     def __init__(
@@ -411,6 +417,7 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
     if not config:
         names_no_nodes = options.nodes is None and options.hollow_nodes is None and not options.config.uses_hollow_nodes
         if names_no_nodes and not system.LINUX and options.provider != "compose":
+            unsupported.refuse([unsupported.Unapplied(_NEEDS_LINUX)])
             options.hollow_nodes = 1
         return temporary.start(options, progress), []
     from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile

@@ -48,8 +48,8 @@ class Mac:
     def mk8s(self, *arguments, code=0):
         return self.python("-m", "minik8s", *arguments, code=code)
 
-    def pytest(self, *arguments, cwd=None):
-        return self.python("-m", "pytest", "-q", "-pno:cacheprovider", "-pno:schemathesis", *arguments, cwd=cwd)
+    def pytest(self, *arguments, **options):
+        return self.python("-m", "pytest", "-q", "-pno:cacheprovider", "-pno:schemathesis", *arguments, **options)
 
 
 @pytest.fixture
@@ -129,11 +129,13 @@ def test_a_cluster_of_hollow_nodes_survives_crashes_and_serves_the_dashboard(mac
 @pytest.mark.long
 @pytest.mark.root
 @pytest.mark.usefixtures("own_network")
-def test_the_readmes_pytest_example_passes_and_says_that_its_node_was_hollow(mac):
+def test_the_readmes_pytest_example_gets_a_hollow_node_only_by_choice(mac):
     example = re.search(r"```python\n(.*?)```", (REPOSITORY / "README.md").read_text(), re.DOTALL)[1]
     (mac.folder / "test_example.py").write_text(example)
     (mac.folder / "deploy").mkdir()
     (mac.folder / "deploy/operator.json").write_text(json.dumps(DEPLOYMENT))
+    assert "--mk8s-provider=compose" in mac.pytest("-pno:asyncio", code=1)
+    mac.variables["MK8S_ALLOW_UNSUPPORTED"] = "1"
     output = mac.pytest("-pno:asyncio", "-Werror::pytest.PytestWarning")
     assert "1 passed" in output
     assert "the nodes were hollow" in output
