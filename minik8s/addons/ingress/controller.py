@@ -186,11 +186,11 @@ class IngressController:
     def _read(self, ingress: Object) -> Served:
         """Parse the annotations of an Ingress of ours, and those that Traefik would read on its Services."""
         stand_in = _class_name(ingress) if self.classes.get(_class_name(ingress)) is None else ""
-        parsed = settings.read(ingress, nginx_defaults=stand_in == "nginx")
+        parsed = settings.read(ingress, stand_in=stand_in)
         if stand_in == "traefik":
             for key in sorted(_services(ingress)):
                 annotations = _traefik_annotations(self.services.get(key))
-                parsed.add_unsupported(annotations, sorted(annotations), f" on Service {split_key(key)[1]}")
+                parsed.add_unsupported(annotations, sorted(annotations), stand_in, f" on Service {split_key(key)[1]}")
         return Served(ingress, parsed, stand_in)
 
     def _add_passwords(self, served: Served) -> None:

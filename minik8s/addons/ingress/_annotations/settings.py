@@ -14,6 +14,7 @@ from minik8s.apimachinery.meta import Object
 
 IGNORED = "AnnotationIgnored"
 INVALID = "AnnotationInvalid"
+_REMEDY = "remove it, or install the controller that it is for"
 _SIZE = re.compile(r"([0-9]{1,18})([kmg]?)")
 _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 _CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS"
@@ -73,12 +74,17 @@ class Settings:
         """Whether requests are forwarded as if there were no annotations."""
         return self == Settings(warnings=self.warnings)
 
-    def add_unsupported(self, annotations: Mapping[str, str], unread: list[str], where: str = "") -> None:
+    def add_unsupported(
+        self, annotations: Mapping[str, str], unread: list[str], stand_in: str, where: str = ""
+    ) -> None:
         """Add a warning or a refusal for each of the ``unread`` annotations. ``where`` names another object."""
         for name in unread:
             if unsupported.controls_access(name, annotations):
                 self.refusals.append(f"{name}{where} may control access, and the built-in controller cannot enforce it")
                 self.closes_hosts |= unsupported.is_host_wide(name)
+                continue
+            if unsupported.changes_answers(name, annotations[name], stand_in):
+                self.refusals.append(f"the built-in controller cannot apply {name}{where}: {_REMEDY}")
                 continue
             needs = next((other for start, other in _NEEDS.items() if name.startswith(NGINX + start)), "")
             why = f"it is unknown, or needs {needs}" if needs else "the built-in controller does not support it"
@@ -114,8 +120,9 @@ class _Reader:
         self._settings.refusals.append(f"{NGINX}{name}: {text[:100]!r} {complaint}")
 
 
-def read(ingress: Object, *, nginx_defaults: bool) -> Settings:
-    """Parse an Ingress's annotations. ``nginx_defaults`` applies what ingress-nginx does without being asked."""
+def read(ingress: Object, *, stand_in: str) -> Settings:
+    """Parse an Ingress's annotations. ``stand_in`` is its class, if that is another controller's, and else empty."""
+    nginx_defaults = stand_in == "nginx"  # what ingress-nginx does without being asked
     annotations = ingress["metadata"].get("annotations") or {}
     settings = Settings()
     reader = _Reader(annotations, settings)
@@ -126,6 +133,8 @@ def read(ingress: Object, *, nginx_defaults: bool) -> Settings:
     settings.preserve_trailing_slash = reader.get("preserve-trailing-slash", _boolean, False)
     settings.max_body = reader.get("proxy-body-size", _size, _UNITS["m"] if nginx_defaults else 0)
     settings.backend_protocol = reader.get("backend-protocol", _protocol, "HTTP")
+    if (protocol := reader.text("backend-protocol") or "").upper() in ("GRPC", "GRPCS", "FCGI") and nginx_defaults:
+        reader.refuse("backend-protocol", protocol, f"is not spoken by the built-in controller: {_REMEDY}")
     timeouts = {name: reader.get(f"proxy-{name}-timeout", _timeout, 0) for name in Timeouts._fields}
     if nginx_defaults or any(timeouts.values()):
         settings.timeouts = Timeouts(**{name: seconds for name, seconds in timeouts.items() if seconds})
@@ -138,7 +147,7 @@ def read(ingress: Object, *, nginx_defaults: bool) -> Settings:
     whitelisted = _networks(reader, "whitelist-source-range")
     settings.allowed = _networks(reader, "allowlist-source-range") or whitelisted
     settings.denied = _networks(reader, "denylist-source-range")
-    settings.add_unsupported(annotations, sorted(reader.unread))
+    settings.add_unsupported(annotations, sorted(reader.unread), stand_in)
     return settings
 
 

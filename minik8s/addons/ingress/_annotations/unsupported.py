@@ -1,6 +1,7 @@
 """Judges the annotations that the built-in controller does not honour. Pure.
 
-Most only get a warning. One that may keep clients out is access control, and serving without it would let them in.
+An Ingress is not served without one that may keep clients out, nor without one by which the controller that it names
+would answer differently. The others tune that controller, or are unknown to it, and only get a warning.
 """
 
 import re
@@ -29,6 +30,22 @@ _ENTRY_POINTS = ("router.entrypoints", "frontend-entry-points")
 _PUBLIC_ENTRY_POINTS = {"web", "websecure", "http", "https"}
 #: These protect every path of a host, whichever Ingress defines it.
 _HOST_WIDE = (*_CLIENT_CERTIFICATES, "server-snippet", "server-snippets", "router.tls.options")
+
+#: The annotations that change an answer, or which backend gives it, by the class whose controller reads them.
+_CHANGES_ANSWERS = {
+    "nginx": re.compile(
+        re.escape(NGINX) + r"(app-root|canary|custom-headers|custom-http-errors|default-backend|from-to-www-redirect"
+        r"|(configuration|server|stream)-snippet|(permanent|temporal)-redirect|limit-(connections|rps|rpm)"
+        r"|global-rate-limit|mirror-target|proxy-cookie-(domain|path)|proxy-redirect-(from|to)|proxy-ssl-secret"
+        r"|server-alias|ssl-ciphers|ssl-passthrough|upstream-hash-by|use-port-in-redirects|x-forwarded-prefix)"
+    ),
+    "traefik": re.compile(
+        re.escape(TRAEFIK[0]) + r"(router\.(pathmatcher|priority)|service\.(serverstransport|sticky\.cookie))",
+        re.IGNORECASE,
+    ),
+}
+#: Traefik's settings of a Service that change an answer only with this value.
+_CHANGING_VALUES = {"service.serversscheme": ("https", "h2c"), "service.passhostheader": ("false",)}
 
 _TOKEN = re.compile(r""""(?:[^"\\]|\\.)*+"|'(?:[^'\\]|\\.)*+'|#[^\n]*|[;{}]|(?:\$\{\w+\}|[^\s;{}])++""", re.DOTALL)
 _HARMLESS_DIRECTIVE = re.compile(
@@ -60,6 +77,15 @@ def controls_access(name: str, annotations: Mapping[str, str]) -> bool:
     if short in _CLIENT_CERTIFICATES and annotations.get(NGINX + "auth-tls-verify-client") == "off":
         return False
     return short in _ACCESS_CONTROL
+
+
+def changes_answers(name: str, value: str, stand_in: str) -> bool:
+    """Return whether the controller of the class ``stand_in`` would answer differently because of an annotation."""
+    value = value.strip().lower()
+    if stand_in == "traefik" and name.startswith(TRAEFIK[0]) and value in _CHANGING_VALUES.get(_short(name), ()):
+        return True
+    pattern = _CHANGES_ANSWERS.get(stand_in)
+    return bool(pattern and value not in ("", "0", "false", "off") and pattern.fullmatch(name))
 
 
 def _short(name: str) -> str:

@@ -32,7 +32,7 @@ def served(annotations=None, *paths, name="web", stand_in="nginx", **more) -> ta
     made = ingress(name, {HOST: [path(text, name, kind) for text, kind in typed]}, **more)
     full = {key if "/" in key else NGINX + key: value for key, value in (annotations or {}).items()}
     made["metadata"]["annotations"] = full
-    found = settings.read(made, nginx_defaults=stand_in == "nginx")
+    found = settings.read(made, stand_in=stand_in)
     passwords = Passwords(secret(auth=f"jane:{APR1}\n"), as_map=False) if found.auth else None
     return table.Served(made, found, stand_in, passwords)
 

@@ -43,6 +43,26 @@ def test_access_control_that_cannot_be_enforced_is_refused_by_name(annotations: 
 
 
 @pytest.mark.parametrize(
+    ("stand_in", "name", "value"),
+    [
+        ("nginx", "canary", "true"),
+        ("nginx", "permanent-redirect", "https://example.com"),
+        ("nginx", "limit-rps", "5"),
+        ("nginx", "ssl-passthrough", "true"),
+        ("nginx", "backend-protocol", "GRPC"),
+        ("nginx", "configuration-snippet", "add_header X-Frame-Options deny;"),
+        ("traefik", TRAEFIK + "router.priority", "10"),
+        ("traefik", TRAEFIK + "service.serversscheme", "https"),
+    ],
+)
+def test_annotation_that_would_change_answers_is_refused_in_its_own_class(stand_in: str, name: str, value: str) -> None:
+    [refusal] = served({name: value}, stand_in=stand_in).settings.refusals
+    assert name in refusal
+    assert not served({name: value}, stand_in="").settings.refusals
+    assert not served({name: ""}, stand_in=stand_in).settings.refusals
+
+
+@pytest.mark.parametrize(
     ("name", "value"),
     [
         ("load-balance", "ewma"),
@@ -76,7 +96,7 @@ def test_other_annotation_gets_a_warning(name: str, value: str) -> None:
         ("proxy-body-size", "-1"),
         ("proxy-read-timeout", "60s"),
         ("proxy-connect-timeout", "0"),
-        ("backend-protocol", "GRPC"),
+        ("backend-protocol", "SPDY"),
         ("affinity", "ip"),
         ("session-cookie-name", "a=b"),
         ("session-cookie-path", "/; Domain=example.com"),
