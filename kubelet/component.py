@@ -203,7 +203,10 @@ class Kubelet:
             },
         )
         roots = Path(self.options.root_dir).parent if self.options.shares_volumes else None
-        claims = ClaimVolumes(client, layout, self.csi, host, self.events.event, node=state.get_node, node_roots=roots)
+        endpoint = self.options.runtime_endpoint
+        claims = ClaimVolumes(
+            client, layout, self.csi, host, self.events.event, node=state.get_node, node_roots=roots, runtime=endpoint
+        )
         allocatable = status.allocatable(self.machine, self.options.max_pods)
         self.volumes = VolumeManager(
             layout, self.references, tokens, claims, allocatable, root=root, new_certificates=self._new_certificates

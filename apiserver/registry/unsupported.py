@@ -59,7 +59,7 @@ TABLE = (
     Row(
         "PodSpec",
         "resources",
-        "with Podman, Docker without root, or containerd on systemd, limits apply to each container, not to their sum",
+        "a node without pod cgroups starts the pod only if its containers' own limits add up to no more",
         lambda resources, spec: bool(resources.get("limits")) and _has_several_containers(spec),
     ),
     Row("LifecycleHandler", "tcpSocket", "the hook always fails, as upstream; use exec, httpGet or sleep"),
@@ -79,14 +79,14 @@ TABLE = (
     Row(
         "PersistentVolumeSpec",
         "mountOptions",
-        "local and hostPath volumes are mounted without options",
-        lambda options, spec: bool(options) and ("local" in spec or "hostPath" in spec),
+        "a hostPath volume takes no option but ro, so pods that use it do not start; use a local volume",
+        lambda options, spec: "hostPath" in spec and bool(set(options) - {"ro"}),
     ),
     Row("LocalVolumeSource", "fsType", "block devices are not formatted or mounted; give the path of a directory"),
     Row(
         "StorageClass",
-        "parameters mountOptions",
-        "the built-in provisioner has no parameters or mount options",
+        "parameters",
+        "the built-in provisioner has no parameters, so claims of this class stay Pending",
         lambda value, storage_class: bool(value) and storage_class.get("provisioner") == _LOCAL_PROVISIONER,
     ),
     Row(

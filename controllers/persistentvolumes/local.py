@@ -97,6 +97,8 @@ class LocalProvisioner(BaseController):
         message = f'External provisioner is provisioning volume for claim "{meta.key(claim)}"'
         self.events.event(claim, "Normal", "Provisioning", message)
         try:
+            if storage_class.get("parameters"):
+                raise CannotProvision("this provisioner has no parameters; create the class without them")
             node = self._node_for(claim)
             path = validate_volume_path((await self._call_kubelet(node, "PUT", name))["path"], name)
         except (ApiError, TransportError, OSError, CannotProvision) as error:
@@ -261,6 +263,7 @@ def volume_for(claim: Object, name: str, storage_class: Object, node: v1.Node, p
             "storageClassName": meta.name(storage_class),
             "volumeMode": "Filesystem",
             "local": {"path": path},
+            **({"mountOptions": storage_class["mountOptions"]} if storage_class.get("mountOptions") else {}),
             "nodeAffinity": {"required": {"nodeSelectorTerms": terms}},
         },
     }

@@ -17,7 +17,7 @@ from minik8s.kubelet.container import spec as podspec
 from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.volumes import hostpath, nfs, ownership
+from minik8s.kubelet.volumes import _secrets, hostpath, mounting, mountoptions, nfs, ownership
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.local import LocalVolumes
 from minik8s.kubelet.volumes.payload import VolumeError
@@ -40,12 +40,14 @@ class NodeAffinityError(VolumeError):
 class Source:
     """Where a volume is on the node, and whether containers must mount it read-only.
 
-    ``group`` is the one that the PersistentVolume's annotation gives to the pod's containers.
+    ``group`` is the one that the PersistentVolume's annotation gives to the pod's containers. If ``path`` is a bind
+    mount, ``origin`` is the volume's own directory.
     """
 
     path: Path
     readonly: bool
     group: int | None = None
+    origin: Path | None = None
 
 
 class ClaimVolumes:
@@ -53,7 +55,7 @@ class ClaimVolumes:
 
     Each claim of a pod is resolved once, and the result is kept for the pod's lifetime. ``node()`` returns this Node,
     which a PersistentVolume's node affinity must admit. ``node_roots`` holds the root directories of the nodes that
-    share their volumes with this one.
+    share their volumes with this one. ``runtime`` is the container runtime's endpoint.
     """
 
     def __init__(
@@ -66,8 +68,10 @@ class ClaimVolumes:
         *,
         node: Callable[[], v1.Node] | None = None,
         node_roots: Path | None = None,
+        runtime: str = "native://",
     ) -> None:
         self._node_roots = node_roots
+        self._runtime = runtime
         self._node = node
         self._record_event = record_event
         self.host = host or HostPaths()
@@ -91,7 +95,7 @@ class ClaimVolumes:
 
         That includes a force-deleted pod whose containers are still running.
         """
-        return any(source.path == path for source in self._sources.values())
+        return any(path in (source.path, source.origin) for source in self._sources.values())
 
     async def tear_down(self, uid: str) -> None:
         """Unmount and forget a pod's volumes. Raises VolumeError or OSError if a CSI volume is still mounted."""
@@ -160,13 +164,32 @@ class ClaimVolumes:
             with on_host():
                 path = self.host.place(node_path, kind)
             readonly = readonly or self.host.readonly(node_path)
-        readonly = readonly or "ro" in (spec.get("mountOptions") or ())
+        restrictions = mountoptions.restrictions(spec.get("mountOptions") or ())
+        readonly = readonly or "ro" in restrictions
+        if "hostPath" in spec and set(spec.get("mountOptions") or ()) - {"ro"} and not is_held:
+            raise VolumeError("mount options are not supported for this volume type; use a local volume")
         is_block = spec.get("volumeMode") == "Block"
         if is_block or not is_held:
             path = _prepare(persistent_volume, path)
         if "local" in spec and not (is_block or is_held or readonly):
             await self._apply_fs_group(pod, meta.name(persistent_volume), path)
+        if "local" in spec and not is_block and (restrictions := restrictions - {"ro"}):
+            target = self._layout.volume(meta.uid(pod), "local-volume", meta.name(persistent_volume))
+            if not (is_held or mounting.is_mounted(target)):
+                self._bind(path, target, restrictions)
+            if mounting.is_mounted(target):  # a pod that an earlier release has started keeps what it has
+                return Source(target, readonly, origin=path)
         return Source(path, readonly)
+
+    def _bind(self, path: Path, target: Path, restrictions: set[str]) -> None:
+        refusal = f"the mountOptions {','.join(sorted(restrictions))} cannot be applied"
+        remedy = "remove them, or run the cluster as root"
+        if not _secrets.runtime_sees_mounts(self._runtime):
+            raise VolumeError(f"{refusal}: the runtime does not see the kubelet's mounts; {remedy}")
+        try:
+            mountoptions.bind(path, target, restrictions)
+        except OSError as error:
+            raise VolumeError(f"{refusal}: {error.strerror}; {remedy}") from None
 
     async def _apply_fs_group(self, pod: v1.Pod, name: str, path: Path) -> None:
         """Give a local volume the pod's fsGroup, unless that would change the files under another pod."""

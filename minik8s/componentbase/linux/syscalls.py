@@ -26,6 +26,10 @@ MS_PRIVATE = 1 << 18
 MS_SLAVE = 1 << 19
 MS_SHARED = 1 << 20
 UMOUNT_NOFOLLOW = 8
+MOUNT_ATTR_NOSUID = 2
+MOUNT_ATTR_NODEV = 4
+MOUNT_ATTR_NOEXEC = 8
+MOUNT_ATTR_NOSYMFOLLOW = 0x200000
 MFD_CLOEXEC = 1
 MFD_ALLOW_SEALING = 2
 F_ADD_SEALS = 1033
@@ -134,7 +138,16 @@ def open_tree(path: str, *, recursive: bool = True, action: str = "") -> int:
 
 def make_readonly(tree: int, *, action: str = "") -> None:
     """Make all mounts of :func:`open_tree` read-only. This needs Linux 5.12."""
-    attributes = _MOUNT_ATTR_RDONLY.to_bytes(8, sys.byteorder) + bytes(24)  # struct mount_attr
+    _mount_setattr(tree, _MOUNT_ATTR_RDONLY, 0, action)
+
+
+def restrict(tree: int, attributes: int, *, action: str = "") -> None:
+    """Give the mounts of :func:`open_tree` these ``MOUNT_ATTR_*``. No unmount propagates to their source."""
+    _mount_setattr(tree, attributes, MS_SLAVE, action)
+
+
+def _mount_setattr(tree: int, added: int, propagation: int, action: str) -> None:
+    attributes = b"".join(field.to_bytes(8, sys.byteorder) for field in (added, 0, propagation, 0))  # struct mount_attr
     flags = _AT_EMPTY_PATH | _AT_RECURSIVE
     _call("syscall", _MOUNT_SETATTR, tree, b"", flags, attributes, len(attributes), action=action)
 

@@ -16,6 +16,7 @@ from minik8s.controllers.persistentvolumes.local import (
 )
 from minik8s.controllers.persistentvolumes.plan import Bind, claim_step
 from minik8s.kubeclient import Client, Config, InformerFactory
+from minik8s.kubeclient.informer import key_of
 from tests.controllers.objects import node
 from tests.controllers.persistentvolumes.making import claim
 
@@ -27,6 +28,7 @@ def test_local_volume_references_its_claim_and_has_node_affinity() -> None:
     home, wanted = node("node-1"), claim(storageClassName="standard")
     made = volume_for(wanted, "pvc-1", CLASS, home, "/kubelet/local-volumes/pvc-1")
     assert volumes.find_matching_volume(wanted, [made]) is made
+    assert volume_for(wanted, "pvc-1", CLASS | {"mountOptions": ["ro"]}, home, "/a")["spec"]["mountOptions"] == ["ro"]
     assert volumes.reachable_from(made, {"kubernetes.io/hostname": "node-1"})
     assert not volumes.reachable_from(made, {"kubernetes.io/hostname": "node-2"})
 
@@ -88,6 +90,15 @@ async def test_provisioner_killed_at_any_point_creates_exactly_one_volume(annota
     assert cluster.directories == cluster.volumes.keys()
     (made,) = cluster.volumes.values()
     assert claim_step(cluster.claim, [made], cluster.volumes.get, delayed=True, pods=[]) == Bind(made)
+
+
+async def test_a_class_with_parameters_provisions_nothing(monkeypatch) -> None:
+    monkeypatch.setitem(CLASS, "parameters", {"encrypted": "true"})
+    waiting = claim(storageClassName="standard")
+    waiting["metadata"]["annotations"] = {PROVISIONER_ANNOTATIONS[0]: PROVISIONER, volumes.SELECTED_NODE: "node-1"}
+    cluster = Cluster(waiting)
+    await cluster.provisioner().reconcile(key_of(waiting))
+    assert (cluster.volumes, cluster.directories) == ({}, set())
 
 
 async def test_provisioner_makes_and_removes_the_directory_for_upstreams_kubelet(tmp_path) -> None:

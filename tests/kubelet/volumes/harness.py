@@ -68,7 +68,7 @@ class _Resource:
 
 
 class Harness:
-    def __init__(self, folder: Path, *, root: bool = False) -> None:
+    def __init__(self, folder: Path, *, root: bool = False, runtime: str = "native://") -> None:
         self.layout, self.references, self.accounts = Layout(str(folder)), FakeReferences(), Accounts()
         self.tokens = TokenManager(self.accounts)  # type: ignore[arg-type]
         self.server = Server()
@@ -76,7 +76,7 @@ class Harness:
         told = {"node": dict, "use_changed": nothing, "driver_came": nothing, "tell": nothing}
         csi = CSIPlugin(self.server, self.layout, HostPaths(), self.tokens, **told)
         self.node: Object = {"metadata": {"name": "node", "labels": {}}}
-        claims = ClaimVolumes(self.server, self.layout, csi, node=lambda: self.node)  # type: ignore[arg-type]
+        claims = ClaimVolumes(self.server, self.layout, csi, node=lambda: self.node, runtime=runtime)  # type: ignore[arg-type]
         self.volumes = VolumeManager(self.layout, self.references, self.tokens, claims, {}, root=root)  # type: ignore[arg-type]
 
 
