@@ -394,6 +394,10 @@ class RuntimeFeatures:
     mounts_volumes: bool = True
     confines_files: bool = True  # a container cannot use the machine's files as its own
     has_one_user: bool = False  # it has no subordinate ids
+    # Nor for limits that need a cgroup of the pod's own.
+    unenforced_pod_limits: tuple[str, ...] = ()  # of "cpu", "memory" and "pids"
+    limits_container_pids: bool = False  # each container gets the pod's limit on processes
+    limits_huge_pages: bool = True
 
 
 @runtime_checkable

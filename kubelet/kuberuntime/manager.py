@@ -17,7 +17,7 @@ from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.criapi import ContainerStatus, PodSandboxConfig, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent, node_reference
-from minik8s.kubelet.kuberuntime import containerconfig, limitations
+from minik8s.kubelet.kuberuntime import containerconfig, limitations, podlimits
 from minik8s.kubelet.kuberuntime._sandboxbackoff import SandboxBackoff
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
@@ -190,6 +190,7 @@ class KubeRuntimeManager:
     async def _create_sandbox(self, pod: v1.Pod, config: PodSandboxConfig, interruptible: Interruptible) -> str:
         try:
             _check_hostname(pod, config.hostname)
+            podlimits.require(pod, self._node)
             await self._classes.check(pod)  # raises unless the pod's RuntimeClass can run here
             with _unwanted.dropped_by(interruptible.check), self._cache.creating_sandbox(config.metadata.uid):
                 sandbox_id = await self._run_sandbox(config)

@@ -1,7 +1,7 @@
 """The cgroup that enforces a pod's limits on the sum of its containers, since a Docker engine has none for pods.
 
 It needs root, and either writable cgroups or systemd's bus, according to the engine's cgroup driver. Otherwise each
-container has the pod's limits for itself.
+container has the pod's limits for itself, and the kubelet refuses a pod that could then exceed them.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet._containerized import on_host
 from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
+from minik8s.kubelet.cri.native.cgroups import POD_LIMITS, Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.criapi import PodSandboxConfig, RuntimeServiceError
 
@@ -66,7 +66,13 @@ class PodCgroups:
                 self._slices = await asyncio.to_thread(_open_slices, self._root_dir)
                 self._is_usable = True
             except OSError as error:
-                logger.warning("a pod's limits apply to each of its containers: cannot reach systemd: %s", error)
+                logger.warning("pods get no cgroup of their own: cannot reach systemd: %s", error)
+
+    def unenforced_limits(self) -> tuple[str, ...]:
+        """Return the limits that do not hold for the sum of a pod's containers."""
+        if not self._is_usable:
+            return POD_LIMITS
+        return () if self._slices is not None else self._cgroups.unenforced_pod_limits()
 
     def _has_cgroup(self, config: PodSandboxConfig) -> bool:
         return self._is_usable and bool(config.cpu_quota or config.memory_limit_in_bytes or config.pids_limit)

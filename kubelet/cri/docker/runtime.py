@@ -93,7 +93,12 @@ class DockerRuntime:
         return "podman" if self._engine.is_podman else "docker", self._engine.version
 
     async def features(self) -> criapi.RuntimeFeatures:
-        return criapi.RuntimeFeatures(recursive_read_only_mounts=self._engine.recursive_read_only)
+        return criapi.RuntimeFeatures(
+            recursive_read_only_mounts=self._engine.recursive_read_only,
+            unenforced_pod_limits=self._pod_cgroups.unenforced_limits(),
+            limits_container_pids=True,
+            limits_huge_pages=False,
+        )
 
     async def status(self) -> dict[str, tuple[bool, str]]:
         try:

@@ -29,6 +29,7 @@ _MOVE_ATTEMPTS = 20
 _ROOT_SHARES = {1: 4096, 2: 1024}
 _DEFAULT_CPU_WEIGHT = 100
 _DEFAULT_CPU_PERIOD = 100_000  # microseconds
+POD_LIMITS = ("cpu", "memory", "pids")
 _LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits on short peaks", "pids": "process limits"}
 
 
@@ -123,6 +124,10 @@ class Cgroups:
     def unenforced_limits(self) -> tuple[str, ...]:
         """Return those of ``cpu`` and ``memory`` whose controller is not available."""
         return tuple(name for name in ("cpu", "memory") if not self.available or name in self.hierarchies.missing())
+
+    def unenforced_pod_limits(self) -> tuple[str, ...]:
+        """Return those of :data:`POD_LIMITS` whose controller is not available."""
+        return tuple(self.hierarchies.missing()) if self.available else POD_LIMITS
 
     def directories(self, path: str) -> list[str]:
         """Return the directory of the cgroup ``path`` (relative to the node's root cgroup) in each hierarchy.

@@ -151,6 +151,7 @@ class NativeRuntime:
         release = tuple(int(number) for number in re.findall(r"\d{1,9}", os.uname().release)[:2])
         unenforced = self._node.cgroups.unenforced_limits()
         return criapi.RuntimeFeatures(
+            unenforced_pod_limits=self._node.cgroups.unenforced_pod_limits(),
             recursive_read_only_mounts=mode != "plain" and release >= (5, 12),  # mount_setattr
             user_namespaces=mode == "root" and release >= (5, 19),  # overlayfs on idmapped layers
             unenforced_limits=tuple(name for name in unenforced if mode != "root" or name == "memory"),

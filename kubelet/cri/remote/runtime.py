@@ -17,7 +17,7 @@ from minik8s.componentbase.linux.privileges import has_root, other_users
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri import apparmor, cdi, hostprograms
 from minik8s.kubelet.cri.events import EventHub
-from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
+from minik8s.kubelet.cri.native.cgroups import POD_LIMITS, Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.cri.remote import _crio, _verbose, messages
@@ -110,6 +110,8 @@ class RemoteRuntime:
             self._systemd = driver == pb.SYSTEMD
         except Unimplemented:
             self._systemd = messages.uses_systemd_cgroups(_verbose.config(status.info))
+        unenforced = POD_LIMITS if self._systemd else self._cgroups.unenforced_pod_limits()
+        self._features = replace(self._features, unenforced_pod_limits=unenforced)
         if self._pod_cidr:
             await self.update_runtime_config(self._pod_cidr)
         await self._network.start()

@@ -3,6 +3,7 @@
 Each process could also be started by hand with its ``Process.command``.
 """
 
+from minik8s.apimachinery.pidlimit import DEFAULT_MAX_PIDS
 from minik8s.cluster.planning.parts import API, REST, STORE, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, LOAD_BALANCER, Spec
@@ -249,7 +250,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         cluster_domain=CLUSTER_DOMAIN,
         cluster_dns=spec.dns_address,
         cluster_cidr=spec.cluster_cidrs,
-        pod_max_pids=4096,  # so that a fork bomb cannot exhaust the host's pids
+        pod_max_pids=DEFAULT_MAX_PIDS,
         tls_cert_file=home.pki / f"kubelet-{node}-server.crt",
         tls_private_key_file=home.pki / f"kubelet-{node}-server.key",
         client_ca_file=home.pki / "ca.crt",
