@@ -15,6 +15,9 @@ from minik8s.apimachinery.meta import Object
 IGNORED = "AnnotationIgnored"
 INVALID = "AnnotationInvalid"
 _REMEDY = "remove it, or install the controller that it is for"
+#: ingress-nginx would accept these with its variables, so they are not simply invalid.
+_TAKE_VARIABLES = ("rewrite-target", "upstream-vhost")
+_VARIABLE = re.compile(r"\$\{?[A-Za-z_]")
 _SIZE = re.compile(r"([0-9]{1,18})([kmg]?)")
 _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 _CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS"
@@ -110,7 +113,10 @@ class _Reader:
         try:
             return default if text is None else parse(text)
         except ValueError as error:
-            self.warn(name, text or "", f"must be {error}; the annotation is ignored")
+            if name in _TAKE_VARIABLES and _VARIABLE.search(text or ""):
+                self.refuse(name, text or "", f"has a variable, which only nginx knows: {_REMEDY}")
+            else:
+                self.warn(name, text or "", f"must be {error}; the annotation is ignored")
             return default
 
     def warn(self, name: str, text: str, complaint: str) -> None:

@@ -91,7 +91,6 @@ def test_other_annotation_gets_a_warning(name: str, value: str) -> None:
     [
         ("use-regex", "yes"),
         ("rewrite-target", "/a\r\nX: y"),
-        ("rewrite-target", "/$request_uri"),
         ("proxy-body-size", "8Mi"),
         ("proxy-body-size", "-1"),
         ("proxy-read-timeout", "60s"),
@@ -101,7 +100,7 @@ def test_other_annotation_gets_a_warning(name: str, value: str) -> None:
         ("session-cookie-name", "a=b"),
         ("session-cookie-path", "/; Domain=example.com"),
         ("session-cookie-max-age", "1d"),
-        ("upstream-vhost", "$host"),
+        ("upstream-vhost", "a b"),
         ("cors-allow-headers", "a\r\nSet-Cookie: b"),
         ("cors-allow-origin", "example.com"),
         ("cors-max-age", "9" * 5000),
@@ -113,6 +112,12 @@ def test_bad_value_gets_a_warning(name: str, value: str) -> None:
     [(reason, message)] = served({"enable-cors": "true", "affinity": "cookie", **BASIC, name: value}).settings.warnings
     assert reason == "AnnotationInvalid"
     assert message.split()[0].endswith(f"{name}:")
+
+
+@pytest.mark.parametrize("name", ["rewrite-target", "upstream-vhost"])
+def test_a_variable_of_nginx_is_refused(name: str) -> None:
+    [refusal] = served({name: "$host"}).settings.refusals
+    assert name in refusal
 
 
 def test_only_the_class_nginx_has_nginxs_limits_by_default() -> None:
