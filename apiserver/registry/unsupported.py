@@ -56,12 +56,6 @@ TABLE = (
         "the native runtime applies no AppArmor profile; Docker and containerd do as root",
         lambda profile, _: profile.get("type") != "Unconfined",
     ),
-    Row(
-        "PodSpec",
-        "resources",
-        "a node without pod cgroups starts the pod only if its containers' own limits add up to no more",
-        lambda resources, spec: bool(resources.get("limits")) and _has_several_containers(spec),
-    ),
     Row("LifecycleHandler", "tcpSocket", "the hook always fails, as upstream; use exec, httpGet or sleep"),
     Row("Volume PersistentVolumeSpec", _IN_TREE_VOLUMES, _NO_PLUGIN),
     Row("Volume", "gitRepo", "the pod does not start; clone into an emptyDir from an init container"),
@@ -111,11 +105,6 @@ TABLE = (
     Row("NodeStatus", "config phase", _NOT_REPORTED),
     Row("NodeSystemInfo", "runningInUserNamespace swap", _NOT_REPORTED),
 )
-
-
-def _has_several_containers(spec: Object) -> bool:
-    sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
-    return len(spec.get("containers") or ()) + len(sidecars) > 1
 
 
 #: The parts of a type's schema that lead to a row: field -> its own row, and the parts below it.

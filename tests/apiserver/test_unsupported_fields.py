@@ -28,7 +28,6 @@ def cluster_scoped(*args, **fields):
 
 
 POD = make("v1", "Pod", spec=TEMPLATE["spec"])
-PAIR = changed(POD, "spec/containers", [CONTAINER, {**CONTAINER, "name": "d"}])
 VOLUME = cluster_scoped(
     "v1", "PersistentVolume", spec={"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
 )
@@ -70,11 +69,9 @@ def test_every_pod_template_is_checked_and_defaults_never_warn(obj, pod_spec):
         (POD, "spec/securityContext/appArmorProfile", {"type": "RuntimeDefault"}, True),
         (POD, "spec/os/name", "linux", False),
         (POD, "spec/os/name", "windows", True),
-        (POD, "spec/resources", {"limits": {"cpu": "1"}}, False),
-        (PAIR, "spec/resources", {"limits": {"cpu": "1"}}, True),
-        (PAIR, "spec/resources", {"requests": {"cpu": "1"}}, False),
         (VOLUME, "spec/iscsi", {"targetPortal": "p", "iqn": "iqn.2001-04.com.example:a", "lun": 0}, True),
         (NFS, "spec/mountOptions", ["hard"], False),
+        (changed(VOLUME, "spec/hostPath", {"path": "/a"}), "spec/mountOptions", ["noexec"], True),
         (NFS, "spec/persistentVolumeReclaimPolicy", "Delete", False),
         (NFS, "spec/persistentVolumeReclaimPolicy", "Recycle", True),
         (CLASS, "parameters", {"a": "b"}, True),

@@ -408,3 +408,15 @@ async def test_a_pod_that_ends_before_its_first_report_still_has_its_address(nod
     await node.create("p", restartPolicy="Never")
     pod = await node.pod("p", "finished", lambda found: found["status"]["phase"] == "Succeeded")
     assert pod["status"]["podIPs"] == [{"ip": pod["status"]["podIP"]}]
+
+
+async def test_a_pod_level_limit_that_the_runtime_cannot_enforce_keeps_the_pod_from_starting(node) -> None:
+    async def features():
+        return RuntimeFeatures(unenforced_pod_limits=("memory",))
+
+    node.runtime.features = features
+    await node.start()
+    await node.create("p", {"name": "a"}, {"name": "b"}, resources={"limits": {"memory": "64Mi"}})
+    events = await node.until("the refusal", lambda: node.events("FailedCreatePodSandBox"))
+    assert "spec.resources.limits.memory" in events[0]["message"]
+    assert not node.runtime.containers

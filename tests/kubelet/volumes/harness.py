@@ -73,7 +73,7 @@ class Harness:
         self.tokens = TokenManager(self.accounts)  # type: ignore[arg-type]
         self.server = Server()
         nothing: Any = lambda: None  # noqa: E731
-        told = {"node": dict, "use_changed": nothing, "driver_came": nothing, "tell": nothing}
+        told = {"node": dict, "use_changed": nothing, "on_registered": nothing, "record_event": nothing}
         csi = CSIPlugin(self.server, self.layout, HostPaths(), self.tokens, **told)
         self.node: Object = {"metadata": {"name": "node", "labels": {}}}
         claims = ClaimVolumes(self.server, self.layout, csi, node=lambda: self.node, runtime=runtime)  # type: ignore[arg-type]

@@ -25,7 +25,7 @@ _MAX_ERRORS = 20
 
 
 def read(file: Path, kubernetes_version: str = "", kind_version: str = "") -> tuple[Cluster, list[str]]:
-    """Read a configuration file (``-`` for standard input) and return it with a note for each patch or entry without effect.
+    """Read a configuration file (``-`` for standard input) and return it with notes on entries without effect.
 
     The versions select the patches, as :func:`kubeadm.merge` describes. Raises ClusterError listing all errors.
     """
