@@ -76,7 +76,7 @@ def _user_namespaces(host: Host) -> Finding | None:
     else:
         cause = f"user namespaces are not allowed ({cause or error})"
     if os.access("/var/run/docker.sock", os.W_OK):
-        fixes.append("or use Docker: --provider compose, or --runtime docker")
+        fixes.append("or use Docker: --provider compose")
     if is_refused:
         fixes.append("or go without: --nodes 0 (API only), --runtime native (plain processes)")
     return Finding(cause, lost, "\n       ".join(fixes), is_refused, commands, brief=brief)
