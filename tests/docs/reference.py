@@ -124,7 +124,7 @@ def cluster_file():
             rows.append(f"| `{field}` | {type_name(about)} | {shown} |")
         sections[name] = "\n".join(rows)
     introduction = (
-        "[The cluster file](../user/configuration.md) explains them. `up` names kind's fields that have no effect here."
+        "[The cluster file](../user/configuration.md) explains them. `up` refuses those that it cannot apply."
     )
     return page("Cluster file fields", introduction, sections)
 
