@@ -51,7 +51,6 @@ class Mode:
 IPTABLES = Mode(name="iptables", has_localhost_node_ports=True, can_serve_localhost=True)
 NFTABLES = Mode(
     name="nftables",
-    programs={"nft": "nftables"},
     policy_backend="nftables",
     node_port_addresses="primary",
     can_serve_localhost=True,

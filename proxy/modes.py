@@ -65,9 +65,9 @@ class _Iptables:
 
 class _Nftables:
     async def why_unusable(self, family: int) -> str | None:
-        from minik8s.proxy.nftables.program import Nftables
+        from minik8s.proxy.nftables.kernel import Kernel
 
-        return await Nftables().why_unusable()
+        return Kernel().why_unusable()
 
     def proxier(
         self, tracker: ChangeTracker, settings: Settings, factory: InformerFactory, options: Options
@@ -154,7 +154,6 @@ def _networks(service_cidrs: list[Object], family: int) -> tuple[str, ...]:
 
 
 def _has_table(name: str, family: int) -> bool:
-    """Return whether an nftables table exists. Running ``nft`` would cost every node some milliseconds."""
     with nftables.Nftables() as kernel:
         return kernel.has_table(name, _TABLE_FAMILIES[family])
 

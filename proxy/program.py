@@ -1,10 +1,10 @@
-"""The base class for running packet-filter commands (iptables and nft)."""
+"""The base class for running packet-filter commands (iptables and ipvsadm)."""
 
 from minik8s.componentbase.host import programs
 
 
 class ProgramError(Exception):
-    """A packet-filter command failed; the message is its error output."""
+    """A packet filter has refused a change; the message says why."""
 
 
 class Program:

@@ -24,7 +24,7 @@ from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless, SharedNetwork, best_network
 from minik8s.componentbase.host import programs, system
-from minik8s.componentbase.linux import nftprogram, xtables
+from minik8s.componentbase.linux import xtables
 from minik8s.componentbase.linux.privileges import has_root
 
 if TYPE_CHECKING:
@@ -97,7 +97,7 @@ def _fix(host: hostchecks.Host) -> int:
     if lacks_namespaces and os.geteuid():  # include what is missing once they are allowed
         spec = host.spec.with_network(Rootless())
         spec.iptables = xtables.installed()
-        spec.nftables = not spec.iptables and nftprogram.installed()
+        spec.nftables = not spec.iptables
         findings += hostchecks.findings(host._replace(spec=spec))
     if sudo.invoking_user() is not None:
         _setup.say("This checks what root needs. For clusters of your own, run it without sudo.")
@@ -191,6 +191,6 @@ def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
 def _detail(check: str, host: hostchecks.Host) -> str:
     """Return what follows the name of a check that has passed."""
     if check == "iptables" and host.spec.nftables:
-        return ": not needed, because nft takes its place"
+        return ": not needed, because the kernel's nftables takes its place"
     tables = firewall.active() if check == "firewall" and has_root() else []
     return f": up lets the cluster's bridge through ({', '.join(tables)}), and down undoes it" if tables else ""

@@ -5,17 +5,14 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Family:
-    """The nftables keywords of one IP family. ``name`` is the table's family and the prefix of matches such as ``ip
-    daddr``.
-    """
+    """The nftables keywords of one IP family. ``name`` is the prefix of matches such as ``ip daddr``."""
 
     name: str
-    address: str
     loopback: str
     everywhere: str
 
 
 FAMILIES = {
-    4: Family("ip", "ipv4_addr", "127.0.0.0/8", "0.0.0.0/0"),
-    6: Family("ip6", "ipv6_addr", "::1/128", "::/0"),
+    4: Family("ip", "127.0.0.0/8", "0.0.0.0/0"),
+    6: Family("ip6", "::1/128", "::/0"),
 }

@@ -17,8 +17,6 @@ NODE_PORTS = "service-nodeports"
 FIREWALL_IPS = "firewall-ips"
 UNSERVED_IPS = "no-endpoint-services"
 UNSERVED_NODE_PORTS = "no-endpoint-nodeports"
-SETS = (CLUSTER_IPS, NODE_PORT_IPS, HAIRPINS)
-MAPS = (SERVICE_IPS, NODE_PORTS, FIREWALL_IPS, UNSERVED_IPS, UNSERVED_NODE_PORTS)
 
 #: Prefix of an endpoint's set of session-affinity clients.
 AFFINITY = "affinity-"

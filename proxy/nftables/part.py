@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
+from typing import NamedTuple
 
 from minik8s.proxy.endpoint import Categories, Endpoint, categorize
 from minik8s.proxy.nftables import names
@@ -15,16 +16,23 @@ from minik8s.proxy.service import ServicePort
 _LONGEST_COMMENT = 128
 
 
+class Element(NamedTuple):
+    """What an element of a shared map has besides its key. That of a set has nothing."""
+
+    verdict: str = ""
+    comment: str = ""
+
+
 @dataclass(slots=True)
 class Part:
     """What one Service port adds to the nftables table.
 
-    - ``elements`` maps (name of a shared set or map, element key) to the element's verdict, or to "" in a set.
+    - ``elements`` maps (name of a shared set or map, element key) to the rest of the element.
     - ``chains`` has the port's own chains and their rules.
     - ``affinity`` lists the names of its session affinity sets.
     """
 
-    elements: dict[tuple[str, str], str] = field(default_factory=dict)
+    elements: dict[tuple[str, str], Element] = field(default_factory=dict)
     chains: dict[str, list[str]] = field(default_factory=dict)
     affinity: list[str] = field(default_factory=list)
 
@@ -34,6 +42,11 @@ def part(port: ServicePort, endpoints: Sequence[Endpoint], settings: Settings) -
     # Skip loopback endpoints: they would expose services that are local to the node.
     routable = [e for e in endpoints if not (e.ip.startswith("127.") or e.ip == "::1")]
     return _PartBuilder(port, categorize(routable, port, settings.zone), settings).write()
+
+
+def _canonical(ip: str) -> str:
+    """Spell an address as the keys that are read from the kernel do."""
+    return str(ip_address(ip)) if ":" in ip else ip
 
 
 class _PartBuilder:
@@ -76,19 +89,19 @@ class _PartBuilder:
     # --- matching Service traffic ---
 
     def _map_key(self, ip: str) -> str:
-        return f"{ip} . {self._port.protocol} . {self._port.port}"
+        return f"{_canonical(ip)} . {self._port.protocol} . {self._port.port}"
 
     def _reject_or_drop(self, map_name: str, key: str) -> None:
         """Add a verdict that rejects traffic if there are no endpoints, and drops it if there are only remote ones."""
         verdict = "drop" if self._endpoints.any else "goto reject-chain"
-        self._part.elements[map_name, key] = f' comment "{self._port.name[:_LONGEST_COMMENT]}" : {verdict}'
+        self._part.elements[map_name, key] = Element(verdict, self._port.name[:_LONGEST_COMMENT])
 
     def _capture_cluster_ip(self) -> None:
         key = self._map_key(self._port.cluster_ip)
-        self._part.elements[names.CLUSTER_IPS, self._port.cluster_ip] = ""
+        self._part.elements[names.CLUSTER_IPS, _canonical(self._port.cluster_ip)] = Element()
         if self._has_internal:
             chain = self._local if self._port.internal_local else self._cluster
-            self._part.elements[names.SERVICE_IPS, key] = f" : goto {chain}"
+            self._part.elements[names.SERVICE_IPS, key] = Element(f"goto {chain}")
         else:
             self._reject_or_drop(names.UNSERVED_IPS, key)
 
@@ -100,7 +113,7 @@ class _PartBuilder:
         remote endpoints, it drops external traffic while pod traffic is still served.
         """
         if self._endpoints.any:
-            self._part.elements[served, key] = f" : goto {self._external}"
+            self._part.elements[served, key] = Element(f"goto {self._external}")
         if not self._has_external:
             self._reject_or_drop(unserved, key)
 
@@ -114,7 +127,7 @@ class _PartBuilder:
         allowed = ", ".join(networks(map(str, sources)))
         self._part.chains[self._firewall] = [f"{self._ip} saddr != {{ {allowed} }} drop"]
         for ip in port.load_balancer_ips:
-            self._part.elements[names.FIREWALL_IPS, self._map_key(ip)] = f" : goto {self._firewall}"
+            self._part.elements[names.FIREWALL_IPS, self._map_key(ip)] = Element(f"goto {self._firewall}")
 
     # --- choosing an endpoint ---
 
@@ -157,8 +170,9 @@ class _PartBuilder:
         """Add an endpoint's hairpin element and, with session affinity, its set and chain."""
         if endpoint.local:
             # A pod that reaches itself through its Service must not see its own address as the source.
-            key = f"{endpoint.ip} . {endpoint.ip} . {self._port.protocol} . {endpoint.port}"
-            self._part.elements[names.HAIRPINS, key] = ""
+            ip = _canonical(endpoint.ip)
+            key = f"{ip} . {ip} . {self._port.protocol} . {endpoint.port}"
+            self._part.elements[names.HAIRPINS, key] = Element()
         if seconds := self._port.affinity_seconds:
             name = names.of_endpoint(self._port, endpoint)
             self._part.affinity.append(names.AFFINITY + name)

@@ -1,28 +1,37 @@
-"""Renders all Service ports as the input of one ``nft -f`` transaction, which a plain user may have to split."""
+"""What the Services add to the table, and the steps that turn one such content into another.
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+In a user namespace, the steps for many hundreds of Services take several transactions. Each chain still changes
+atomically, and only after the chains that it goes to. The maps are never flushed, so a Service that does not change is
+served throughout.
+"""
 
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from graphlib import TopologicalSorter
+
+from minik8s.componentbase.linux.nftcommands import Command, Ruleset, Set, Step, Table
+from minik8s.componentbase.linux.nftvalues import ADDRESS
 from minik8s.proxy.nftables import names
-from minik8s.proxy.nftables._node_port_ips import node_port_ips
-from minik8s.proxy.nftables.family import FAMILIES
-from minik8s.proxy.nftables.frame import frame
-from minik8s.proxy.nftables.names import TABLE
-from minik8s.proxy.nftables.part import Part
-from minik8s.proxy.rules import Settings
+from minik8s.proxy.nftables.frame import shared_sets
+from minik8s.proxy.nftables.part import Element, Part
+
+_TARGET = re.compile(r"goto ([^\s,]+)")
+#: Differs from each wanted rule and verdict, which are therefore written again.
+_UNKNOWN = "?"
 
 
 @dataclass(frozen=True, slots=True)
-class Table:
+class Content:
     """The Service-specific contents of the table. If two Services claim one address and port, the first wins."""
 
-    elements: Mapping[tuple[str, str], str]
-    chains: Mapping[str, list[str]]
-    affinity: frozenset[str]
+    elements: Mapping[tuple[str, str], Element] = field(default_factory=dict)
+    chains: Mapping[str, list[str]] = field(default_factory=dict)
+    affinity: frozenset[str] = frozenset()
 
     @classmethod
-    def from_parts(cls, parts: Iterable[Part]) -> "Table":
-        elements: dict[tuple[str, str], str] = {}
+    def from_parts(cls, parts: Iterable[Part]) -> "Content":
+        elements: dict[tuple[str, str], Element] = {}
         chains: dict[str, list[str]] = {}
         affinity: set[str] = set()
         for part in parts:
@@ -33,71 +42,49 @@ class Table:
         return cls(elements, chains, frozenset(affinity))
 
 
-def whole(
-    wanted: Table,
-    settings: Settings,
-    *,
-    service_cidrs: Iterable[str] = (),
-    stale_affinity: Iterable[str] = (),
-    anew: bool = False,
-) -> str:
-    """Render the ``nft`` input of a full sync. Session affinity survives unless ``anew`` recreates the table.
+def read(table: Table, ruleset: Ruleset) -> tuple[set[str], Content]:
+    """Return the names of all the kernel's chains, and its content, of which only the names and keys are read."""
+    sets = ruleset.set_names(table)
+    chains = ruleset.chain_names(table)
+    elements = {
+        (name, key): Element(_UNKNOWN if shared.has_verdicts else "")
+        for name, shared in shared_sets(table.version).items()
+        if name in sets
+        for key in ruleset.keys(table, shared)
+    }
+    affinity = frozenset(name for name in sets if name.startswith(names.AFFINITY))
+    return chains, Content(elements, {name: [_UNKNOWN] for name in chains if names.is_ports(name)}, affinity)
 
-    Stale chains are left empty; see :func:`removal`.
+
+def steps(table: Table, before: Content, wanted: Content) -> Iterator[Step]:
+    """Yield the steps that turn ``before`` into ``wanted``.
+
+    Obsolete chains are left empty. They can be deleted only some time after the elements that referred to them: before
+    Linux 6.2, references are released late.
     """
-    table = _table(settings.family)
-    lines = [f"add table {table}", f"delete table {table}" if anew else f"flush table {table}"]
-    lines += [f"table {table} {{", *frame(settings, service_cidrs), *_content(wanted, settings.family), "}"]
-    lines += [f"flush set {table} {name}" for name in names.SETS]
-    lines += [f"flush map {table} {name}" for name in names.MAPS]
-    node_ports = {(names.NODE_PORT_IPS, network): "" for network in node_port_ips(settings)}
-    lines += _elements("add", {**node_ports, **wanted.elements}, table)
-    if not anew:
-        lines += [f"delete set {table} {name}" for name in stale_affinity]
-    return "\n".join([*lines, ""])
+    for name in sorted(wanted.affinity - before.affinity):
+        yield [table.add_set(Set(name, [ADDRESS[table.version]], flags=["dynamic", "timeout"]))]
+    changed = {name: rules for name, rules in wanted.chains.items() if before.chains.get(name) != rules}
+    callees = {
+        name: [to for to in _TARGET.findall(" ".join(rules)) if to in changed] for name, rules in changed.items()
+    }
+    for name in TopologicalSorter(callees).static_order():
+        emptying = table.flush_chain(name) if name in before.chains else table.add_chain(name)
+        yield [emptying, *table.add_rules(name, changed[name])]
+    # An address changes in all maps at once, so that it is never served without its source ranges.
+    for key in sorted({key for (_, key), _ in before.elements.items() ^ wanted.elements.items()}):
+        yield list(_element_changes(table, key, before, wanted))
+    for name in sorted(before.chains.keys() - wanted.chains.keys()):
+        yield [table.flush_chain(name)]
+    for name in sorted(before.affinity - wanted.affinity):
+        yield [table.delete_set(name)]
 
 
-def changes(before: Table, wanted: Table, family: int) -> str:
-    """Render the ``nft`` input that turns ``before`` into ``wanted``; empty if they are equal."""
-    table = _table(family)
-    chains = {name: rules for name, rules in wanted.chains.items() if before.chains.get(name) != rules}
-    emptied = [name for name in before.chains if name in chains or name not in wanted.chains]
-    lines = [f"flush chain {table} {name}" for name in emptied]
-    content = list(_content(Table({}, chains, wanted.affinity - before.affinity), family))
-    lines += [f"table {table} {{", *content, "}"] if content else []
-    # An element's verdict cannot be changed in place: delete it and add it again.
-    deleted = {key: "" for key, value in before.elements.items() if wanted.elements.get(key) != value}
-    added = {key: value for key, value in wanted.elements.items() if before.elements.get(key) != value}
-    lines += [*_elements("delete", deleted, table), *_elements("add", added, table)]
-    lines += [f"delete set {table} {name}" for name in sorted(before.affinity - wanted.affinity)]
-    return "\n".join([*lines, ""]) if lines else ""
-
-
-def removal(chains: Iterable[str], family: int) -> str:
-    """Render the ``nft`` input that deletes empty chains.
-
-    Run it some time after deleting the elements that referred to them: before Linux 6.2, references are released
-    late.
-    """
-    return "".join(f"delete chain {_table(family)} {name}\n" for name in chains)
-
-
-def _table(family: int) -> str:
-    return f"{FAMILIES[family].name} {TABLE}"
-
-
-def _content(wanted: Table, family: int) -> Iterable[str]:
-    """Yield the declarations of the affinity sets and of the per-port chains."""
-    for name in sorted(wanted.affinity):
-        yield f"\tset {name} {{ type {FAMILIES[family].address}; flags dynamic,timeout; }}"
-    for name, rules in wanted.chains.items():
-        yield from (f"\tchain {name} {{", *(f"\t\t{rule}" for rule in rules), "\t}")
-
-
-def _elements(verb: str, elements: Mapping[tuple[str, str], str], table: str) -> Iterable[str]:
-    """Yield one add or delete command per set or map, because a command costs ``nft`` more than an element."""
-    by_name: dict[str, list[str]] = {}
-    for (name, key), value in elements.items():
-        by_name.setdefault(name, []).append(f"\t{key}{value},")
-    for name, lines in by_name.items():
-        yield from (f"{verb} element {table} {name} {{", *lines, "}")
+def _element_changes(table: Table, key: str, before: Content, wanted: Content) -> Iterator[Command]:
+    for name, shared in shared_sets(table.version).items():
+        old = before.elements.get((name, key))
+        new = wanted.elements.get((name, key))
+        if old is not None and old != new:  # a verdict cannot be changed in place
+            yield table.delete_element(shared, key)
+        if new is not None and old != new:
+            yield table.add_element(shared, key, new.verdict, new.comment)

@@ -2,9 +2,10 @@
 
 import contextlib
 
-from minik8s.componentbase.linux import nftables, xtables
+from minik8s.componentbase.linux import nftables
+from minik8s.componentbase.linux.nftcommands import Table
 from minik8s.componentbase.world import current_world
-from minik8s.proxy.nftables.program import Nftables
+from minik8s.proxy.nftables.kernel import Kernel
 from minik8s.proxy.policies import _nftrules
 from minik8s.proxy.policies._interface import Decisions
 from minik8s.proxy.policies._kernel import NFT_TABLE, nft_rules
@@ -15,12 +16,13 @@ class NftablesBackend:
 
     def __init__(self, family: int) -> None:
         self._family = family
-        self._nft = Nftables(family=family)
+        self._table = Table(family, NFT_TABLE)
+        self._kernel = Kernel()
         self._written: _nftrules.Chains | None = None  # None: unknown
         self._generation = ""
 
     async def why_unusable(self) -> str | None:
-        return await self._nft.why_unusable()
+        return self._kernel.why_unusable()
 
     async def write(self, decisions: Decisions) -> None:
         if not await self.is_intact():
@@ -30,16 +32,13 @@ class NftablesBackend:
         wanted = _nftrules.chains(decisions, self._family, self._generation)
         if wanted == self._written:
             return
-        present = self._present() if self._written is None else set(self._written)
+        present = await self._present() if self._written is None else set(self._written)
         self._written = None
-        for transaction in _nftrules.transactions(wanted, present, self._family, xtables.line_limit()):
-            await self._nft.write(transaction)
+        await self._kernel.write(_nftrules.steps(self._table, wanted, present))
         self._written = wanted
 
-    def _present(self) -> set[str]:
-        table = (nftables.FAMILIES[self._family], NFT_TABLE)
-        with nftables.Nftables() as kernel:
-            return {chain.name for chain in kernel.chains() if (chain.family, chain.table) == table}
+    async def _present(self) -> set[str]:
+        return await self._kernel.call(lambda ruleset: ruleset.chain_names(self._table))
 
     async def is_intact(self) -> bool:
         jumps = [f"jump {rule.target}" for rule in nft_rules(self._family, NFT_TABLE, "forward")]

@@ -1,4 +1,4 @@
-"""Renders what a node's pods allow as ``nft`` input, without I/O.
+"""Renders what a node's pods allow as nftables rules, without I/O.
 
 The base chains lead to ``policies``, which calls ``egress`` for the source pod and ``ingress`` for the destination pod.
 Those go to the pod's chain, which returns if one of its policies allows the packet, and otherwise drops it.
@@ -12,10 +12,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address
 
+from minik8s.componentbase.linux.nftcommands import Hook, Step, Table
 from minik8s.proxy.nftables.family import FAMILIES
 from minik8s.proxy.policies._dns import PORT, QueryFilter
 from minik8s.proxy.policies._interface import Decisions
-from minik8s.proxy.policies._kernel import NFT_TABLE
 from minik8s.proxy.policies._marks import FROM_POD, RECEIVED, connection_mark, digest
 from minik8s.proxy.policies.addresses import Range, everywhere
 from minik8s.proxy.policies.selection import Allowed, Ports, union
@@ -24,12 +24,9 @@ from minik8s.proxy.policies.selection import Allowed, Ports, union
 HOOKS = ("input", "forward", "postrouting")
 #: That of iptables' table ``mangle``: after DNAT, and before IPVS, SNAT and the Service rules that accept traffic.
 _PRIORITY = -150
-#: By number, because the names come from /etc/protocols, which a small system lacks.
 _ICMP = {4: 1, 6: 58}
 #: The most elements in one of a rule's sets, so that every rule fits a transaction.
 _MAX_ELEMENTS = 128
-#: This many elements take at most as much of a transaction as a line may. An IPv6 range takes about 70 bytes.
-_ELEMENTS_PER_LINE = 8
 
 #: Chains by name, each a list of rules. A chain comes after those that it calls.
 Chains = dict[str, list[str]]
@@ -150,38 +147,19 @@ def _sets(elements: Sequence[str]) -> list[str]:
     return ["{ " + ", ".join(elements[start : start + _MAX_ELEMENTS]) + " }" for start in starts]
 
 
-def transactions(wanted: Chains, present: Collection[str], family: int, limit: int | None) -> Iterator[str]:
-    """Yield the inputs that, applied in order, replace the chains ``present`` in the kernel by those ``wanted``.
-
-    Each has at most ``limit`` lines, in the unit of ``xtables.line_limit``.
-    """
-    text = ""
-    used = 0
-    for step in _steps(wanted, present, f"{FAMILIES[family].name} {NFT_TABLE}"):
-        needed = step.count("\n") + step.count(",") // _ELEMENTS_PER_LINE
-        if limit is not None and text and used + needed > limit:
-            yield text
-            text = ""
-            used = 0
-        text += step
-        used += needed
-    yield text
-
-
-def _steps(wanted: Chains, present: Collection[str], table: str) -> Iterator[str]:
-    """Yield the lines that must be applied together."""
-    yield f"add table {table}\n"
+def steps(table: Table, wanted: Chains, present: Collection[str]) -> Iterator[Step]:
+    """Yield the steps that replace the chains ``present`` in the kernel by those ``wanted``."""
+    yield [table.add()]
     for name, rules in wanted.items():
         if name not in HOOKS and name not in present:
-            yield f"add chain {table} {name}\n"
-            yield from (f"add rule {table} {name} {rule}\n" for rule in rules)
-    switch = ""
+            yield [table.add_chain(name)]
+            yield from ([command] for command in table.add_rules(name, rules))
+    switch = []
     for hook in HOOKS:
-        switch += f"add chain {table} {hook} {{ type filter hook {hook} priority {_PRIORITY}; policy accept; }}\n"
-        switch += f"flush chain {table} {hook}\n"
-        switch += "".join(f"add rule {table} {hook} {rule}\n" for rule in wanted[hook])
+        switch += [table.add_chain(hook, Hook("filter", hook, _PRIORITY)), table.flush_chain(hook)]
+        switch += table.add_rules(hook, wanted[hook])
     yield switch
     # Stale chains call each other, so all are flushed before the first is deleted.
     stale = sorted(name for name in present if name not in wanted)
-    yield from (f"flush chain {table} {name}\n" for name in stale)
-    yield from (f"delete chain {table} {name}\n" for name in stale)
+    yield from ([table.flush_chain(name)] for name in stale)
+    yield from ([table.delete_chain(name)] for name in stale)

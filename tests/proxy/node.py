@@ -7,12 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
+from minik8s.componentbase.linux.nftcommands import Ruleset
 from minik8s.proxy import modes
 from minik8s.proxy._ipvs.program import Ipvsadm
 from minik8s.proxy._ipvs.proxier import IpvsProxier
 from minik8s.proxy.conntrack import Conntrack
 from minik8s.proxy.iptables import Iptables
-from minik8s.proxy.nftables.program import Nftables
+from minik8s.proxy.nftables.kernel import Kernel
 from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.options import Options
 from minik8s.proxy.rules import Settings
@@ -40,12 +41,12 @@ def clean_up_all_modes(network: Network, family: int) -> None:
 class Node:
     def __init__(self, network: Network, mode: str = IPTABLES) -> None:
         self.network, self.mode, self.tracker = network, mode, ChangeTracker("node")
-        self.iptables, self.nftables = Iptables(network.command_prefix), Nftables(network.command_prefix)
+        self.iptables, self.nftables = Iptables(network.command_prefix), Kernel(self._ruleset)
         primary = ("primary",) if mode == NFTABLES else ()
         settings = Settings(cluster_cidr="10.244.0.0/16", node_ip=NODE_IP, node_port_addresses=primary)
         self.syncer: BaseProxier[Any]
         if mode == NFTABLES:
-            self.syncer = NftablesProxier(self.tracker, settings, tables=self.nftables, open_conntrack=self._conntrack)
+            self.syncer = NftablesProxier(self.tracker, settings, kernel=self.nftables, open_conntrack=self._conntrack)
         elif mode == IPVS:
             self.syncer = self.ipvs_proxier(settings)
         else:
@@ -57,6 +58,10 @@ class Node:
     def _conntrack(self) -> Conntrack:
         with self.network.inside("node"):
             return Conntrack()
+
+    def _ruleset(self) -> Ruleset:
+        with self.network.inside("node"):
+            return Ruleset()
 
     async def serve(self, *endpoints: Any, ports: Any = None, **spec: Any) -> None:
         self.tracker.service_changed(service(ports=ports, **spec))
@@ -81,9 +86,9 @@ class Node:
         return self.run("nft", "list", "ruleset") if self.mode == NFTABLES else self.run("iptables-save")
 
     async def clean_up(self) -> None:
-        if self.mode == IPVS:
-            clean_up_all_modes(self.network, 4)
+        if self.mode == IPTABLES:
+            await self.iptables.clean_up()
         else:
-            await (self.nftables if self.mode == NFTABLES else self.iptables).clean_up()
+            clean_up_all_modes(self.network, 4)
         written = self.written()
         assert not [mark for mark in ("KUBE-", "kube-proxy", "kube-ipvs0", "-A -") if mark in written]

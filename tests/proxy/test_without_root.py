@@ -1,4 +1,4 @@
-"""In a user namespace, iptables-nft and nft cannot send more than a socket's default buffer at once."""
+"""In a user namespace, a netlink transaction is limited by the size of a socket's buffer."""
 
 import subprocess
 import sys
@@ -7,8 +7,6 @@ import pytest
 
 from minik8s.componentbase.linux import _transactions
 from minik8s.proxy.iptables import Iptables
-from minik8s.proxy.nftables.program import Nftables, NftablesError
-from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.policies import ruleset
 from minik8s.proxy.policies.selection import PodIsolation
 from minik8s.proxy.rules import Settings
@@ -70,83 +68,44 @@ async def test_a_policy_with_hundreds_of_peers_is_written(tables):
     assert sum(rule.startswith(f"-A {ruleset.POLICY_PREFIX}") for rule in saved.rules["mangle"]) == len(peers)
 
 
-@pytest.mark.binary("nft")
-async def test_nftables_writes_and_removes_hundreds_of_services(prefix, monkeypatch):
-    monkeypatch.setattr("minik8s.proxy.nftables.syncer._STALE_CHAIN_SECONDS", 0.0)
-    nft = Nftables(prefix)
+NFTABLES_PROXY = """
+import asyncio, sys
+from minik8s.componentbase.linux.nftcommands import Ruleset, Table
+from minik8s.proxy.nftables import frame, syncer
+from minik8s.proxy.rules import Settings
+from minik8s.proxy.tracker import ChangeTracker
+from tests.proxy.objects import endpoint_slice, service
+
+def report():
+    table = Table(4, "kube-proxy")
+    with Ruleset() as kernel:
+        served = kernel.keys(table, frame.shared_sets(4)["service-ips"])
+        print(len(served), *(sum("/" in name for name in read(table)) for read in (kernel.chain_names, kernel.set_names)))
+
+async def main():
+    syncer._STALE_CHAIN_SECONDS = 0.0
     tracker = ChangeTracker("node")
-    proxier = NftablesProxier(tracker, Settings(cluster_cidr="10.244.0.0/16"), tables=nft)
-    services = [service(f"s{n}", f"10.96.0.{n}", sessionAffinity="ClientIP") for n in range(1, 251)]
+    services = [service(f"s{n}", f"10.96.{n // 256}.{n % 256}", sessionAffinity="ClientIP") for n in range(1000)]
     for each in services:
         tracker.service_changed(each)
         tracker.slice_changed(endpoint_slice(each["metadata"]["name"], {"": 8080}, ["10.244.0.2"]))
-    await proxier.sync()
-    assert set(await nft.keys("map", "service-ips")) == {f"10.96.0.{n} . tcp . 80" for n in range(1, 251)}
+    for _ in range(2):  # the second takes over
+        proxier = syncer.NftablesProxier(tracker, Settings(cluster_cidr="10.244.0.0/16"))
+        await proxier.sync()
+        report()
     for deleted in (services[2:], services[1:2]):  # the second sync deletes the chains that the first has emptied
         for each in deleted:
             tracker.service_deleted(each)
         await proxier.sync()
-    assert await nft.keys("map", "service-ips") == ["10.96.0.1 . tcp . 80"]
-    chains, sets = await nft.present()
-    assert sum("/" in name for name in chains) == 4
-    assert sum("/" in name for name in sets) == 1
+    report()
+
+capacity = Ruleset._capacity
+Ruleset._capacity = lambda self: min(capacity(self), 400_000)  # most kernels' default
+asyncio.run(main())
+"""
 
 
-@pytest.mark.binary("nft")
-async def test_nftables_goes_on_with_other_services_when_one_chain_is_too_long(prefix, monkeypatch):
-    nft = Nftables(prefix)
-    write = nft.write
-
-    async def write_unless_long(text):
-        if text.count("goto endpoint-") > 10:  # the kernel takes hundreds, which nft needs seconds for
-            raise NftablesError("netlink: Error: Could not process rule: Message too long")
-        await write(text)
-
-    monkeypatch.setattr(nft, "write", write_unless_long)
-    monkeypatch.setattr(_transactions, "line_limit", lambda: 30)
-    tracker = ChangeTracker("node")
-    proxier = NftablesProxier(tracker, Settings(), tables=nft)
-
-    def add(name, cluster_ip, endpoints):
-        tracker.service_changed(service(name, cluster_ip, sessionAffinity="ClientIP"))
-        tracker.slice_changed(endpoint_slice(name, {"": 8080}, [f"10.244.0.{n}" for n in range(endpoints)]))
-
-    async def served():
-        return {key.split()[0] for key in await nft.keys("map", "service-ips")}
-
-    add("web", "10.96.0.1", 1)
-    await proxier.sync()
-    add("huge", "10.96.0.2", 11)
-    add("other", "10.96.0.3", 1)
-    with pytest.raises(NftablesError, match="Message too long"):
-        await proxier.sync()
-    await proxier.sync()
-    assert await served() == {"10.96.0.1", "10.96.0.3"}
-    add("huge", "10.96.0.2", 2)
-    await proxier.sync()
-    assert await served() == {"10.96.0.1", "10.96.0.2", "10.96.0.3"}
-
-
-@pytest.mark.binary("nft")
-async def test_nftables_recreates_its_table_once_while_an_error_lasts(prefix, monkeypatch):
-    nft = Nftables(prefix)
-    write = nft.write
-    inputs = []
-
-    async def write_only_the_frame(text):
-        inputs.append(text)
-        if "hook prerouting" not in text:
-            raise NftablesError("refused")
-        await write(text)
-
-    monkeypatch.setattr(_transactions, "line_limit", lambda: 10)
-    tracker = ChangeTracker("node")
-    proxier = NftablesProxier(tracker, Settings(), tables=nft)
-    tracker.service_changed(service())
-    await proxier.sync()
-    monkeypatch.setattr(nft, "write", write_only_the_frame)
-    proxier.trigger_full()
-    for _ in range(5):
-        with pytest.raises(NftablesError):
-            await proxier.sync()
-    assert sum("delete table" in text for text in inputs) == 1
+def test_nftables_writes_and_removes_a_thousand_services_without_a_program():
+    command = ["unshare", "--user", "--map-root-user", "--net", "env", "PATH=/nonexistent", sys.executable]
+    output = subprocess.check_output([*command, "-c", NFTABLES_PROXY], text=True)
+    assert output.splitlines() == ["1000 2000 1000", "1000 2000 1000", "1 4 1"]

@@ -10,12 +10,13 @@ from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.printers.printing import TablePrinter, print_objects
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.linux.nftcommands import Table
 from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import hostports, routes
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.pods import PodNetwork
 from minik8s.proxy.nftables.part import part
-from minik8s.proxy.nftables.table import Table, whole
+from minik8s.proxy.nftables.table import Content, steps
 from minik8s.proxy.rules import Settings, port_rules, restore_input
 from minik8s.proxy.tracker import ChangeTracker
 from tests.security.wires import FakeHost, cluster, inside, run
@@ -160,10 +161,11 @@ def test_service_and_endpoint_fields_cannot_inject_iptables_rules() -> None:
             settings = Settings(cluster_cidr="10.1.0.0/16")
             known = [(port, tracker.endpoints(key, port)) for key in tracker.services() for port in tracker.ports(key)]
             text = restore_input({port: port_rules(port, there, settings) for port, there in known}, settings)
-            table = whole(Table.of(part(port, there, settings) for port, there in known), settings)
+            wanted = Content.from_parts(part(port, there, settings) for port, there in known)
+            table = " ".join(each.text for step in steps(Table(4, "t"), Content(), wanted) for each in step)
             assert "EVIL" not in text + table, path
             assert '"default/good:http cluster IP"' in text, path
-            assert "-default/good/tcp/http {" in table, path
+            assert "-default/good/tcp/http " in table, path
     assert attacks > 20
 
 

@@ -38,7 +38,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Rootless
 from minik8s.componentbase import optional
 from minik8s.componentbase.host import diskspace, system
-from minik8s.componentbase.linux import inotify, nftprogram, xtables
+from minik8s.componentbase.linux import inotify, nfttrial, xtables
 from minik8s.componentbase.linux.privileges import has_root, other_users, outer_user
 from minik8s.componentbase.net import resolvconf
 
@@ -135,33 +135,24 @@ def _packet_filter(host: Host) -> Finding | None:
     lost = host.spec.iptables_limitations
     if not lost:
         return None
-    brief = "neither iptables nor nft works, so NetworkPolicies are not enforced"
+    brief = "no packet filter works, so NetworkPolicies are not enforced"
     if network.has_filter_program():
-        condition = "this cluster started without iptables and nft"
+        condition = "this cluster started without a packet filter"
         upgrade = f"mk8s upgrade --name {host.spec.name}"
         fix = network.restart_command(host.spec) if network.has_iptables() else upgrade
         return Finding(condition, lost, fix, brief=f"{condition}, so NetworkPolicies are not enforced")
     finding = _unusable_iptables()
-    condition = f"neither iptables nor nft works ({finding.condition}, and {_nft_problem()})"
-    return finding._replace(condition=condition, lost=lost, brief=brief)
-
-
-def _nft_problem() -> str:
-    if nftprogram.installed():
-        return nftprogram.error()
-    return "nft is not on PATH" if shutil.which("nft", path=_SBIN) else "nft is missing"
+    return finding._replace(condition=f"{nfttrial.error()}, and {finding.condition}", lost=lost, brief=brief)
 
 
 def _unusable_iptables() -> Finding:
+    if remedies.kernel_was_replaced():
+        return Finding(xtables.error(), fix="reboot, because an update has removed the running kernel's modules")
     if not xtables.installed():
         if program := shutil.which("iptables-restore", path=_SBIN):
             return Finding("iptables is not on PATH", fix=_adding_to_path(program), then=RESTART)
-        if not nftprogram.installed() and (program := shutil.which("nft", path=_SBIN)):
-            return Finding("iptables is missing", fix=_adding_to_path(program), then=RESTART)
         commands = remedies.installation("iptables")
         return Finding("iptables is missing", fix=remedies.install("iptables"), commands=commands, then=RESTART)
-    if remedies.kernel_was_replaced():
-        return Finding(xtables.error(), fix="reboot, because an update has removed the running kernel's modules")
     if commands := remedies.xtables_modules():
         return Finding(xtables.error(), commands=commands, then=RESTART)
     return Finding(xtables.error(), fix=UNKNOWN)

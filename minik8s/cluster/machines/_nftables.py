@@ -1,4 +1,4 @@
-"""Writes the rules of :mod:`.routing` on a host that has ``nft`` and no iptables.
+"""Writes the rules of :mod:`.routing` on a host that has no iptables.
 
 The rules exist once, in iptables' notation, and :func:`translate` knows the few options that they use. They go into
 the table ``mk8sN-machines``. An accept ends only its own table, so the host that created the cluster has those for
@@ -9,10 +9,11 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network, packetfilter
+from minik8s.cluster.host.networking import packetfilter
 from minik8s.cluster.machines import _firewall
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
+from minik8s.componentbase.linux import nftcommands
 from minik8s.componentbase.linux.nftables import IP, Nftables
 
 #: What a kubelet leaves in a joined host's ruleset. The proxy removes its own tables.
@@ -83,24 +84,26 @@ def translate(rule: str) -> str:
     return " ".join(filter(None, parts))
 
 
-def script(spec: Spec, forward_rules: Sequence[str], hooks: Mapping[Hook, Sequence[str]]) -> str:
-    """Return the input for ``nft -f`` that replaces this host's rules in one transaction."""
-    table = f"ip {table_of(spec)}"
-    lines = [f"add table {table}", f"delete table {table}", f"add table {table}"]
+def commands(
+    spec: Spec, forward_rules: Sequence[str], hooks: Mapping[Hook, Sequence[str]]
+) -> list[nftcommands.Command]:
+    """Return the commands that replace this host's rules."""
+    table = nftcommands.Table(4, table_of(spec))
+    result = [*table.delete(), table.add()]
     forward_rules = [*forward_rules, *_closing_rules(spec)]
     if isinstance(spec.role, Joined):
         hooks = {**hooks, _FORWARD: forward_rules}
     else:
-        chain = f"ip {spec.bridge} {packetfilter.JOINED}"
-        lines += [f"add table ip {spec.bridge}", f"add chain {chain}", f"flush chain {chain}"]
-        lines += [f"add rule {chain} {translate(rule)}" for rule in forward_rules]
+        cluster = nftcommands.Table(4, spec.bridge)
+        result += [cluster.add(), cluster.add_chain(packetfilter.JOINED), cluster.flush_chain(packetfilter.JOINED)]
+        result += cluster.add_rules(packetfilter.JOINED, map(translate, forward_rules))
     for hook, rules in hooks.items():
         name = hook.name.lower()
-        chain = f"{table} {hook.table}-{name}"
+        chain = f"{hook.table}-{name}"
         kind = "nat" if hook.table == "nat" else "filter"
-        lines.append(f"add chain {chain} {{ type {kind} hook {name} priority {_PRIORITIES.get(hook, 0)}; }}")
-        lines += [f"add rule {chain} {translate(rule)}" for rule in rules]
-    return "\n".join([*lines, ""])
+        result.append(table.add_chain(chain, nftcommands.Hook(kind, name, _PRIORITIES.get(hook, 0))))
+        result += table.add_rules(chain, map(translate, rules))
+    return result
 
 
 def _closing_rules(spec: Spec) -> list[str]:
@@ -115,7 +118,11 @@ def _closing_rules(spec: Spec) -> list[str]:
 
 def write(spec: Spec, forward_rules: Sequence[str], hooks: Mapping[Hook, Sequence[str]], gateway_link: str) -> None:
     """Replace this host's rules. ``gateway_link`` is empty unless a joined host holds the gateway."""
-    network.run(["nft", "-f", "-"], script(spec, forward_rules, hooks))
+    try:
+        with nftcommands.Ruleset() as ruleset:
+            ruleset.apply([commands(spec, forward_rules, hooks)])
+    except OSError as error:
+        raise ClusterError(f"cannot write the rules for the other machines: {error}") from None
     try:
         _firewall.allow(spec, gateway_link)
     except OSError as error:

@@ -67,7 +67,7 @@ def joinable(spec: Spec) -> str:
         )
     if not spec.has_kernel_rules:
         raise ClusterError(
-            "other machines cannot join a cluster that has neither iptables nor nft: install one, then mk8s down and up"
+            "other machines cannot join a cluster that has no packet filter: mk8s doctor says what to do"
         )
     if spec.dual:
         raise ClusterError("other machines cannot join a dual-stack cluster: routing between machines is IPv4 only")

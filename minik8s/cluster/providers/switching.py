@@ -1,6 +1,5 @@
 """The steps that ``mk8s up`` adds when components change between ours and upstream's."""
 
-import shutil
 import sys
 from typing import TYPE_CHECKING
 
@@ -20,6 +19,8 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.host import programs
+from minik8s.componentbase.linux import nfttrial
+from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.kubeclient import ApiError, ResourceClient
 
 if TYPE_CHECKING:
@@ -64,12 +65,9 @@ def _changed(before: Spec, spec: Spec, component: str) -> list[str]:
 
 def _delete_nftables_tables(namespace: str) -> None:
     """Delete the tables of a proxy in nftables mode, if any: ours and upstream's declare the same sets differently."""
-    if shutil.which("nft") is None or not (network.NETNS / namespace).exists():
-        return
-    with network.configuring(namespace):
-        for table in network.run(["nft", "list", "tables"]).splitlines():
-            if table.endswith(" kube-proxy"):
-                network.run(["nft", "delete", *table.split()])
+    if (network.NETNS / namespace).exists() and not nfttrial.error():
+        with network.configuring(namespace), Nftables() as netlink:
+            netlink.delete_tables(["kube-proxy"])
 
 
 def _remove_processes(home: Home, names: list[str]) -> None:

@@ -94,7 +94,7 @@ class Spec(Configured):
     unknown: dict[str, Any] = field(default_factory=dict)
     #: Whether iptables was installed when the cluster last started.
     iptables: bool = True
-    #: Whether ``nft`` then took its place. With neither, Services are forwarded in userspace.
+    #: Whether nftables then took its place. With neither, Services are forwarded in userspace.
     nftables: bool = False
 
     def __post_init__(self) -> None:
@@ -218,7 +218,7 @@ class Spec(Configured):
         if not system.LINUX:
             return "containers need Linux: the pods of hollow nodes run no program, and Services do not answer"
         if self.network.has_pod_network:
-            losses = {"rootless": self.rootless_limitations, "without iptables or nft": self.iptables_limitations}
+            losses = {"rootless": self.rootless_limitations, "without a packet filter": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
         from minik8s.componentbase.linux.privileges import has_root  # most commands never get here

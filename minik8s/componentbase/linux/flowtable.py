@@ -36,24 +36,9 @@ _SYN = 0x02
 _RST = 0x04
 
 # From linux/netfilter/nf_tables.h.
-_NFT_MSG_NEWSET = 9
-_NFTA_SET_NAME, _NFTA_SET_FLAGS, _NFTA_SET_KEY_TYPE, _NFTA_SET_KEY_LEN = range(2, 6)
-_NFTA_SET_DATA_TYPE, _NFTA_SET_DATA_LEN, _NFTA_SET_POLICY, _NFTA_SET_DESC, _NFTA_SET_ID, _NFTA_SET_TIMEOUT = range(
-    6, 12
-)
-_NFTA_SET_DESC_SIZE = 1
-_NFT_SET_MAP = 0x08
-_NFT_SET_TIMEOUT = 0x10
-_NFT_SET_EVAL = 0x20
-_NFTA_LOOKUP_SET, _NFTA_LOOKUP_SREG, _NFTA_LOOKUP_DREG = range(1, 4)
-_NFTA_DYNSET_SET_NAME, _NFTA_DYNSET_SET_ID, _NFTA_DYNSET_OP, _NFTA_DYNSET_SREG_KEY, _NFTA_DYNSET_SREG_DATA = range(1, 6)
-_NFT_DYNSET_OP_UPDATE = 1
-_NFT_DYNSET_OP_DELETE = 2
 _NFTA_RT_DREG = 1
 _NFTA_RT_KEY = 2
 _NFT_RT_NEXTHOP = {4: 1, 6: 2}
-_NFTA_META_SREG = 3
-_NFT_META_MARK = 3
 #: Registers have four bytes, and a longer value continues in the next ones.
 _WORD = 4
 _KEY_REGISTER = 8
@@ -84,15 +69,15 @@ def _maps(version: int) -> list[_nft.Change]:
     for number, (name, seconds) in enumerate(_MAPS.items()):
         values = (
             _nft.text(_nft.NFTA_TABLE_NAME, _TABLE)
-            + _nft.text(_NFTA_SET_NAME, name)
-            + _nft.number(_NFTA_SET_ID, number)
+            + _nft.text(_nft.NFTA_SET_NAME, name)
+            + _nft.number(_nft.NFTA_SET_ID, number)
         )
-        values += _nft.number(_NFTA_SET_FLAGS, _NFT_SET_MAP | _NFT_SET_TIMEOUT | _NFT_SET_EVAL)
-        values += _nft.number(_NFTA_SET_KEY_LEN, 2 * address_size + _WORD)
-        values += _nft.number(_NFTA_SET_DATA_TYPE, 0) + _nft.number(_NFTA_SET_DATA_LEN, _WORD)
-        values += _nft.nested(_NFTA_SET_DESC, _nft.number(_NFTA_SET_DESC_SIZE, _MAX_FLOWS))
-        values += attribute(_NFTA_SET_TIMEOUT, struct.pack("!Q", seconds * 1000))
-        changes.append((_NFT_MSG_NEWSET, CREATE, family, values))
+        values += _nft.number(_nft.NFTA_SET_FLAGS, _nft.NFT_SET_MAP | _nft.NFT_SET_TIMEOUT | _nft.NFT_SET_EVAL)
+        values += _nft.number(_nft.NFTA_SET_KEY_LEN, 2 * address_size + _WORD)
+        values += _nft.number(_nft.NFTA_SET_DATA_TYPE, 0) + _nft.number(_nft.NFTA_SET_DATA_LEN, _WORD)
+        values += _nft.nested(_nft.NFTA_SET_DESC, _nft.number(_nft.NFTA_SET_DESC_SIZE, _MAX_FLOWS))
+        values += attribute(_nft.NFTA_SET_TIMEOUT, struct.pack("!Q", seconds * 1000))
+        changes.append((_nft.NFT_MSG_NEWSET, CREATE, family, values))
     return changes
 
 
@@ -109,10 +94,10 @@ def _chains(version: int) -> dict[nft.Chain, list[bytes]]:
     )
     no_hop = _nft.load(_MARK_REGISTER, bytes(_WORD))
     set_mark = _nft.expression(
-        "meta", _nft.number(_nft.NFTA_META_KEY, _NFT_META_MARK), _nft.number(_NFTA_META_SREG, _MARK_REGISTER)
+        "meta", _nft.number(_nft.NFTA_META_KEY, _nft.NFT_META_MARK), _nft.number(_nft.NFTA_META_SREG, _MARK_REGISTER)
     )
-    update = {name: _change(name, _NFT_DYNSET_OP_UPDATE) for name in _MAPS}
-    delete = {name: _change(name, _NFT_DYNSET_OP_DELETE) for name in _MAPS}
+    update = {name: _change(name, _nft.NFT_DYNSET_OP_UPDATE) for name in _MAPS}
+    delete = {name: _change(name, _nft.NFT_DYNSET_OP_DELETE) for name in _MAPS}
     return {
         nft.Chain(_TABLE, "prerouting", nft.PREROUTING, nft.MANGLE, family=family): [
             tcp + _has_flag(_SYN) + key + no_hop + delete["open"] + delete["closing"] + nft.ACCEPT,
@@ -133,12 +118,14 @@ def _has_flag(flags: int) -> bytes:
 
 
 def _look_up(name: str) -> bytes:
-    registers = _nft.number(_NFTA_LOOKUP_SREG, _KEY_REGISTER) + _nft.number(_NFTA_LOOKUP_DREG, _MARK_REGISTER)
-    return _nft.expression("lookup", _nft.text(_NFTA_LOOKUP_SET, name), registers)
+    registers = _nft.number(_nft.NFTA_LOOKUP_SREG, _KEY_REGISTER) + _nft.number(_nft.NFTA_LOOKUP_DREG, _MARK_REGISTER)
+    return _nft.expression("lookup", _nft.text(_nft.NFTA_LOOKUP_SET, name), registers)
 
 
 def _change(name: str, operation: int) -> bytes:
-    registers = _nft.number(_NFTA_DYNSET_SREG_KEY, _KEY_REGISTER) + _nft.number(_NFTA_DYNSET_SREG_DATA, _MARK_REGISTER)
+    registers = _nft.number(_nft.NFTA_DYNSET_SREG_KEY, _KEY_REGISTER) + _nft.number(
+        _nft.NFTA_DYNSET_SREG_DATA, _MARK_REGISTER
+    )
     return _nft.expression(
-        "dynset", _nft.text(_NFTA_DYNSET_SET_NAME, name), _nft.number(_NFTA_DYNSET_OP, operation), registers
+        "dynset", _nft.text(_nft.NFTA_DYNSET_SET_NAME, name), _nft.number(_nft.NFTA_DYNSET_OP, operation), registers
     )

@@ -1,9 +1,10 @@
 """Netlink framing (man 7 netlink), shared by :mod:`.rtnetlink` and :mod:`.nftables`."""
 
+import contextlib
 import os
 import socket
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Self
 
 REQUEST = 0x1
@@ -62,6 +63,8 @@ class Netlink:
         self._socket.close()
 
     def _message(self, kind: int, flags: int, body: bytes) -> bytes:
+        """Encode a request with the next sequence number."""
+        self._sequence += 1
         return _HEADER.pack(_HEADER.size + len(body), kind, flags | REQUEST, self._sequence, 0) + body
 
     def _request(self, kind: int, flags: int, body: bytes, action: str) -> list[tuple[int, bytes]]:
@@ -69,14 +72,14 @@ class Netlink:
 
         ``action`` describes the request in an error.
         """
-        self._sequence += 1
         if flags & DUMP != DUMP:  # a dump has an end marker of its own
             flags |= ACK
         self._socket.send(self._message(kind, flags, body))
-        return self._replies(action)
+        return self._replies([action])
 
-    def _replies(self, action: str) -> list[tuple[int, bytes]]:
-        """Read the replies to the current sequence number, up to the first acknowledgement or error."""
+    def _replies(self, actions: Sequence[str]) -> list[tuple[int, bytes]]:
+        """Read the replies to the last messages, which ``actions`` describe, up to an acknowledgement or an error."""
+        first = self._sequence + 1 - len(actions)
         replies: list[tuple[int, bytes]] = []
         while True:
             data = self._socket.recv(_RECEIVE_BYTES)
@@ -85,13 +88,19 @@ class Netlink:
                 length, kind, _flags, sequence, _pid = _HEADER.unpack_from(data, offset)
                 body = data[offset + _HEADER.size : offset + length]
                 offset += length + (-length % 4)
-                if sequence != self._sequence:
+                if sequence < first:
                     continue
                 if kind == _DONE:
                     return replies
                 if kind == _ERROR:
                     number = -struct.unpack_from("=i", body)[0]  # 0 is an acknowledgement
                     if number:
-                        raise OSError(number, f"{action}: {os.strerror(number)}")
+                        raise OSError(number, f"{actions[sequence - first]}: {os.strerror(number)}")
                     return replies
                 replies.append((kind, body))
+
+    def _discard_replies(self) -> None:
+        """Empty the receive buffer. Once it has overflowed, the kernel drops every reply until then."""
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                self._socket.recv(1, socket.MSG_DONTWAIT)

@@ -2,9 +2,10 @@
 
 To build a rule, concatenate the bytes of this module's matches (such as ``saddr``) and of one action (such as
 ``ACCEPT``), in the order in which ``nft`` would print them. An address must be of its table's family. Layouts:
-linux/netfilter/nf_tables.h.
+linux/netfilter/nf_tables.h. :mod:`.nftcommands` takes rules in the notation of ``nft`` instead.
 """
 
+import errno
 import socket
 import struct
 from collections.abc import Collection, Sequence
@@ -44,25 +45,17 @@ _NFPROTO_UNSPEC = 0
 _NFNL_SUBSYS_NFTABLES = 10
 _NFNL_MSG_BATCH_BEGIN = 16
 _NFNL_MSG_BATCH_END = 17
-_NFT_MSG_NEWTABLE = 0
-_NFT_MSG_GETTABLE = 1
-_NFT_MSG_DELTABLE = 2
-_NFT_MSG_NEWCHAIN = 3
-_NFT_MSG_GETCHAIN = 4
-_NFT_MSG_DELCHAIN = 5
-_NFT_MSG_NEWRULE = 6
-_NFT_MSG_GETRULE = 7
-_NFT_MSG_DELRULE = 8
-_NFT_MSG_GETGEN = 16
-_NFT_MSG_NEWOBJ = 18
 #: ``struct nfgenmsg``: family, version and resource ID. It starts every message.
 _NFGENMSG = struct.Struct("!BBH")
-
+_SO_SNDBUFFORCE = 32
+_LARGEST_BUFFER = 1 << 29
+#: The two markers of a batch, and 32 bytes of the send buffer that the kernel keeps.
+_BATCH_OVERHEAD = 72
 
 _ENCODED_DROP = struct.pack("!i", _nft.NF_DROP)
 
 # Packet headers.
-_PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
+PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
 _SOURCE_ADDRESS_OFFSETS = {4: 12, 6: 8}
 _DESTINATION_ADDRESS_OFFSETS = {4: 16, 6: 24}
 _DESTINATION_PORT_OFFSET = 2
@@ -76,12 +69,6 @@ def _decode(value: bytes) -> str:
 # -- matches: each loads register 1 and compares it --
 
 
-def _meta(key: int) -> bytes:
-    return _nft.expression(
-        "meta", _nft.number(_nft.NFTA_META_DREG, _nft.NFT_REG_1), _nft.number(_nft.NFTA_META_KEY, key)
-    )
-
-
 def _address(offsets: dict[int, int], cidr: str, *, negate: bool) -> bytes:
     network = ip_network(cidr)
     netmask = network.netmask.packed
@@ -92,7 +79,7 @@ def _address(offsets: dict[int, int], cidr: str, *, negate: bool) -> bytes:
 def _link(key: int, name: str, *, negate: bool) -> bytes:
     """Match a link's name, or with a final ``*`` its beginning."""
     text = name.removesuffix("*") if name.endswith("*") else f"{name}\0"
-    return _meta(key) + _nft.compare(text.encode(), negate=negate)
+    return _nft.meta(key) + _nft.compare(text.encode(), negate=negate)
 
 
 def iifname(name: str, *, negate: bool = False) -> bytes:
@@ -113,12 +100,12 @@ def daddr(cidr: str, *, negate: bool = False) -> bytes:
 
 def nfproto(family: int) -> bytes:
     """Match the packets of one family. In an ``INET`` table, this must precede an address."""
-    return _meta(_nft.NFT_META_NFPROTO) + _nft.compare(bytes([family]))
+    return _nft.meta(_nft.NFT_META_NFPROTO) + _nft.compare(bytes([family]))
 
 
 def protocol(name: str, port: int = 0) -> bytes:
     """Match the protocol ``name`` (tcp, udp or sctp), and the destination ``port`` if one is given."""
-    match = _meta(_nft.NFT_META_L4PROTO) + _nft.compare(bytes([_PROTOCOLS[name]]))
+    match = _nft.meta(_nft.NFT_META_L4PROTO) + _nft.compare(bytes([PROTOCOLS[name]]))
     if port:
         match += _nft.payload(_nft.NFT_PAYLOAD_TRANSPORT_HEADER, _DESTINATION_PORT_OFFSET, _PORT_SIZE)
         match += _nft.compare(port.to_bytes(_PORT_SIZE))
@@ -127,41 +114,21 @@ def protocol(name: str, port: int = 0) -> bytes:
 
 #: ``ct state established,related``
 ESTABLISHED = (
-    _nft.expression(
-        "ct", _nft.number(_nft.NFTA_CT_DREG, _nft.NFT_REG_1), _nft.number(_nft.NFTA_CT_KEY, _nft.NFT_CT_STATE)
-    )
+    _nft.conntrack(_nft.NFT_CT_STATE, None)
     + _nft.mask(struct.pack("=I", _nft.CT_STATE_ESTABLISHED | _nft.CT_STATE_RELATED))
     + _nft.compare(struct.pack("=I", 0), negate=True)
 )
 
 
-def _fib(result: int, flags: int) -> bytes:
-    return _nft.expression(
-        "fib",
-        _nft.number(_nft.NFTA_FIB_DREG, _nft.NFT_REG_1),
-        _nft.number(_nft.NFTA_FIB_RESULT, result),
-        _nft.number(_nft.NFTA_FIB_FLAGS, flags),
-    )
-
-
 #: ``fib daddr type local``
-LOCAL_DESTINATION = _fib(_nft.NFT_FIB_RESULT_ADDRTYPE, _nft.NFTA_FIB_F_DADDR) + _nft.compare(
+LOCAL_DESTINATION = _nft.fib(_nft.NFT_FIB_RESULT_ADDRTYPE, _nft.NFTA_FIB_F_DADDR) + _nft.compare(
     struct.pack("=I", _nft.RTN_LOCAL)
 )
 #: ``fib saddr . iif oif 0``: the route to the packet's source is not on the link on which it came.
-SPOOFED_SOURCE = _fib(_nft.NFT_FIB_RESULT_OIF, _nft.NFTA_FIB_F_SADDR | _nft.NFTA_FIB_F_IIF) + _nft.compare(bytes(4))
+SPOOFED_SOURCE = _nft.fib(_nft.NFT_FIB_RESULT_OIF, _nft.NFTA_FIB_F_SADDR | _nft.NFTA_FIB_F_IIF) + _nft.compare(bytes(4))
 
 
 # -- actions --
-
-
-def _verdict(code: int, target: bytes = b"") -> bytes:
-    verdict = _nft.nested(_nft.NFTA_DATA_VERDICT, _nft.number(_nft.NFTA_VERDICT_CODE, code), target)
-    return _nft.expression(
-        "immediate",
-        _nft.number(_nft.NFTA_IMMEDIATE_DREG, _nft.NFT_REG_VERDICT),
-        _nft.nested(_nft.NFTA_IMMEDIATE_DATA, verdict),
-    )
 
 
 def _reject(icmp_code: int) -> bytes:
@@ -172,8 +139,8 @@ def _reject(icmp_code: int) -> bytes:
     )
 
 
-ACCEPT = _verdict(_nft.NF_ACCEPT)
-DROP = _verdict(_nft.NF_DROP)
+ACCEPT = _nft.decide(_nft.verdict(_nft.NF_ACCEPT))
+DROP = _nft.decide(_nft.verdict(_nft.NF_DROP))
 #: ``reject with icmp admin-prohibited``
 REJECT = _reject(_nft.ICMP_PKT_FILTERED)
 #: The same by IP version.
@@ -184,7 +151,7 @@ MASQUERADE = _nft.expression("masq")
 
 
 def jump(chain: str) -> bytes:
-    return _verdict(_nft.NFT_JUMP, _nft.text(_nft.NFTA_VERDICT_CHAIN, chain))
+    return _nft.decide(_nft.verdict(_nft.NFT_JUMP, chain))
 
 
 def redirect(port: int) -> bytes:
@@ -199,13 +166,7 @@ def dnat(ip: str, port: int = 0) -> bytes:
     target = _nft.load(_nft.NFT_REG_1, address.packed)
     if port:
         target += _nft.load(_nft.NFT_REG_2, port.to_bytes(_PORT_SIZE))
-    return target + _nft.expression(
-        "nat",
-        _nft.number(_nft.NFTA_NAT_TYPE, _nft.NFT_NAT_DNAT),
-        _nft.number(_nft.NFTA_NAT_FAMILY, FAMILIES[address.version]),
-        _nft.number(_nft.NFTA_NAT_REG_ADDR_MIN, _nft.NFT_REG_1),
-        _nft.number(_nft.NFTA_NAT_REG_PROTO_MIN, _nft.NFT_REG_2) if port else b"",
-    )
+    return target + _nft.dnat(FAMILIES[address.version], _nft.NFT_REG_2 if port else None)
 
 
 def set_timeouts(policy: str) -> bytes:
@@ -267,16 +228,11 @@ def _target(expressions: bytes) -> str:
     return ""
 
 
-def _encode_comment(comment: str) -> bytes:
-    """Return a rule's user data as ``nft`` writes it: type, length and value."""
-    return bytes([_nft.NFTNL_UDATA_RULE_COMMENT, len(comment) + 1]) + comment.encode() + b"\0"
-
-
 def _decode_comment(user_data: bytes) -> str:
     if len(user_data) <= 2:
         return ""
     kind, length, *value = user_data
-    return _decode(bytes(value[:length])) if kind == _nft.NFTNL_UDATA_RULE_COMMENT else ""
+    return _decode(bytes(value[:length])) if kind == _nft.NFTNL_UDATA_COMMENT else ""
 
 
 def _decode_chain(family: int, values: dict[int, bytes]) -> Chain:
@@ -302,10 +258,14 @@ def _decode_rule(values: dict[int, bytes]) -> Rule:
     )
 
 
-def _new_chain(chain: Chain) -> _nft.Change:
+def new_table(family: int, table: str, more: bytes = b"") -> _nft.Change:
+    return _nft.NFT_MSG_NEWTABLE, CREATE, family, _nft.text(_nft.NFTA_TABLE_NAME, table) + more
+
+
+def new_chain(chain: Chain) -> _nft.Change:
     values = _nft.text(_nft.NFTA_TABLE_NAME, chain.table) + _nft.text(_nft.NFTA_CHAIN_NAME, chain.name)
     if chain.hook is None:
-        return _NFT_MSG_NEWCHAIN, CREATE, chain.family, values
+        return _nft.NFT_MSG_NEWCHAIN, CREATE, chain.family, values
     values += _nft.text(_nft.NFTA_CHAIN_TYPE, chain.kind)
     values += _nft.nested(
         _nft.NFTA_CHAIN_HOOK,
@@ -313,18 +273,18 @@ def _new_chain(chain: Chain) -> _nft.Change:
         _nft.number(_nft.NFTA_HOOK_PRIORITY, chain.priority),
     )
     values += _nft.number(_nft.NFTA_CHAIN_POLICY, _nft.NF_DROP if chain.drops else _nft.NF_ACCEPT)
-    return _NFT_MSG_NEWCHAIN, CREATE, chain.family, values
+    return _nft.NFT_MSG_NEWCHAIN, CREATE, chain.family, values
 
 
 def _rules_of(table: str, chain: str) -> bytes:
     return _nft.text(_nft.NFTA_TABLE_NAME, table) + _nft.text(_nft.NFTA_RULE_CHAIN, chain)
 
 
-def _new_rule(chain: Chain, rule: bytes, flags: int, comment: str = "") -> _nft.Change:
+def new_rule(chain: Chain, rule: bytes, flags: int, comment: str = "") -> _nft.Change:
     values = _rules_of(chain.table, chain.name) + _nft.nested(_nft.NFTA_RULE_EXPRESSIONS, rule)
     if comment:
-        values += attribute(_nft.NFTA_RULE_USERDATA, _encode_comment(comment))
-    return _NFT_MSG_NEWRULE, CREATE | flags, chain.family, values
+        values += attribute(_nft.NFTA_RULE_USERDATA, _nft.comment(comment))
+    return _nft.NFT_MSG_NEWRULE, CREATE | flags, chain.family, values
 
 
 def close_wait_policy(chain: Chain, name: str, seconds: int) -> _nft.Change:
@@ -333,10 +293,10 @@ def close_wait_policy(chain: Chain, name: str, seconds: int) -> _nft.Change:
     values += _nft.number(_nft.NFTA_OBJ_TYPE, _nft.NFT_OBJECT_CT_TIMEOUT)
     values += _nft.nested(
         _nft.NFTA_OBJ_DATA,
-        attribute(_nft.NFTA_CT_TIMEOUT_L4PROTO, bytes([_PROTOCOLS["tcp"]])),
+        attribute(_nft.NFTA_CT_TIMEOUT_L4PROTO, bytes([PROTOCOLS["tcp"]])),
         _nft.nested(_nft.NFTA_CT_TIMEOUT_DATA, _nft.number(_nft.CTA_TIMEOUT_TCP_CLOSE_WAIT, seconds)),
     )
-    return _NFT_MSG_NEWOBJ, CREATE, chain.family, values
+    return _nft.NFT_MSG_NEWOBJ, CREATE, chain.family, values
 
 
 class Nftables(Netlink):
@@ -353,56 +313,74 @@ class Nftables(Netlink):
         replies = self._request(_NFNL_SUBSYS_NFTABLES << 8 | kind, DUMP, request, action)
         return [(body[0], attributes(body[_NFGENMSG.size :])) for _, body in replies]
 
-    def _commit(self, changes: Sequence[_nft.Change], action: str) -> None:
-        """Apply the changes in one transaction. ``action`` describes it in an error."""
-        self._sequence += 1
+    def _commit(self, changes: Sequence[_nft.Change], action: str, details: Sequence[str] = ()) -> None:
+        """Apply the changes in one transaction. ``action`` describes it in an error, and ``details`` each change."""
         marker = _NFGENMSG.pack(_NFPROTO_UNSPEC, 0, _NFNL_SUBSYS_NFTABLES)
-        batch = self._message(_NFNL_MSG_BATCH_BEGIN, 0, marker)
+        messages = [self._message(_NFNL_MSG_BATCH_BEGIN, 0, marker)]
         for number, (kind, flags, family, values) in enumerate(changes, 1):
             acknowledge = ACK if number == len(changes) else 0  # errors are reported anyway, and before it
             body = _NFGENMSG.pack(family, 0, 0) + values
-            batch += self._message(_NFNL_SUBSYS_NFTABLES << 8 | kind, flags | acknowledge, body)
-        batch += self._message(_NFNL_MSG_BATCH_END, 0, marker)
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, len(batch))
-        self._socket.send(batch)
-        self._replies(action)
+            messages.append(self._message(_NFNL_SUBSYS_NFTABLES << 8 | kind, flags | acknowledge, body))
+        messages.append(self._message(_NFNL_MSG_BATCH_END, 0, marker))
+        self._capacity()
+        self._socket.send(b"".join(messages))
+        actions = [action, *(details or [action] * len(changes)), action]
+        try:
+            self._replies(actions)
+        except OSError as error:
+            if error.errno != errno.ENOBUFS:
+                raise
+            self._replies(actions)  # the errors have overflowed the receive buffer, which still has the first
+        finally:
+            self._discard_replies()
+
+    def _capacity(self) -> int:
+        """Enlarge the send buffer, and return how many bytes the changes of a transaction may have.
+
+        A transaction is one datagram. Only the machine's root may exceed ``net.core.wmem_max``.
+        """
+        try:
+            self._socket.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, _LARGEST_BUFFER)
+        except PermissionError:
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _LARGEST_BUFFER)
+        return self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) - _BATCH_OVERHEAD
 
     def has_table(self, table: str, family: int = IP) -> bool:
         """Return whether a table exists. A kernel without nftables has none."""
         request = _NFGENMSG.pack(family, 0, 0) + _nft.text(_nft.NFTA_TABLE_NAME, table)
         try:
-            self._request(_NFNL_SUBSYS_NFTABLES << 8 | _NFT_MSG_GETTABLE, 0, request, f"get nftables table {table}")
+            self._request(_NFNL_SUBSYS_NFTABLES << 8 | _nft.NFT_MSG_GETTABLE, 0, request, f"get nftables table {table}")
         except OSError:
             return False
         return True
 
     def chains(self) -> list[Chain]:
-        replies = self._dump(_NFT_MSG_GETCHAIN, _NFPROTO_UNSPEC, b"", "list nftables chains")
+        replies = self._dump(_nft.NFT_MSG_GETCHAIN, _NFPROTO_UNSPEC, b"", "list nftables chains")
         return [_decode_chain(family, values) for family, values in replies]
 
     def rules(self, family: int, table: str, chain: str = "") -> list[Rule]:
         """Return the rules of a table, or of one of its chains."""
         name = _nft.text(_nft.NFTA_TABLE_NAME, table) + (_nft.text(_nft.NFTA_RULE_CHAIN, chain) if chain else b"")
-        replies = self._dump(_NFT_MSG_GETRULE, family, name, f"list the rules of table {table}")
+        replies = self._dump(_nft.NFT_MSG_GETRULE, family, name, f"list the rules of table {table}")
         return [_decode_rule(values) for _, values in replies]
 
     def has_rule(self, family: int, table: str, chain: str = "", naming: str = "") -> bool:
         """Return whether a table, or one of its chains, has a rule. ``naming`` is a link or chain that it must name."""
         place = _rules_of(table, chain) if chain else _nft.text(_nft.NFTA_TABLE_NAME, table)
-        replies = self._dump(_NFT_MSG_GETRULE, family, place, f"list the rules of table {table}")
+        replies = self._dump(_nft.NFT_MSG_GETRULE, family, place, f"list the rules of table {table}")
         name = f"\0{naming}\0".encode() if naming else b""
         return any(name in values.get(_nft.NFTA_RULE_EXPRESSIONS, b"") for _, values in replies)
 
     def owned_tables(self) -> set[str]:
         """Return the names of the tables that only the process that made them may change."""
-        replies = self._dump(_NFT_MSG_GETTABLE, _NFPROTO_UNSPEC, b"", "list nftables tables")
+        replies = self._dump(_nft.NFT_MSG_GETTABLE, _NFPROTO_UNSPEC, b"", "list nftables tables")
         flags = {_decode(values[_nft.NFTA_TABLE_NAME]): values[_nft.NFTA_TABLE_FLAGS] for _, values in replies}
         return {name for name, bits in flags.items() if int.from_bytes(bits) & _nft.NFT_TABLE_F_OWNER}
 
     def generation(self) -> int:
         """Return a number that changes with each transaction in this namespace."""
         request = _NFGENMSG.pack(_NFPROTO_UNSPEC, 0, 0)
-        [(_, body)] = self._request(_NFNL_SUBSYS_NFTABLES << 8 | _NFT_MSG_GETGEN, 0, request, "read the generation")
+        [(_, body)] = self._request(_NFNL_SUBSYS_NFTABLES << 8 | _nft.NFT_MSG_GETGEN, 0, request, "read the generation")
         return int.from_bytes(attributes(body[_NFGENMSG.size :])[_nft.NFTA_GEN_ID])
 
     def replace_chains(self, chains: dict[Chain, list[bytes]], kept: Collection[Chain] = ()) -> None:
@@ -411,11 +389,11 @@ class Nftables(Netlink):
         The ``kept`` chains are only created, so that the rules can jump to them.
         """
         [(family, table)] = {(chain.family, chain.table) for chain in chains}
-        changes = [(_NFT_MSG_NEWTABLE, CREATE, family, _nft.text(_nft.NFTA_TABLE_NAME, table))]
-        changes += map(_new_chain, (*kept, *chains))
+        changes = [new_table(family, table)]
+        changes += map(new_chain, (*kept, *chains))
         for chain, rules in chains.items():
-            changes.append((_NFT_MSG_DELRULE, 0, family, _rules_of(table, chain.name)))
-            changes += [_new_rule(chain, rule, APPEND) for rule in rules]
+            changes.append((_nft.NFT_MSG_DELRULE, 0, family, _rules_of(table, chain.name)))
+            changes += [new_rule(chain, rule, APPEND) for rule in rules]
         self._commit(changes, f"write nftables table {table}")
 
     def replace_table(
@@ -428,16 +406,17 @@ class Nftables(Netlink):
         [(family, table)] = {(chain.family, chain.table) for chain in chains}
         name = _nft.text(_nft.NFTA_TABLE_NAME, table)
         flags = _nft.number(_nft.NFTA_TABLE_FLAGS, _nft.NFT_TABLE_F_OWNER) if is_owned else b""
-        create = (_NFT_MSG_NEWTABLE, CREATE, family, name + flags)
-        changes = [create, (_NFT_MSG_DELTABLE, 0, family, name), create]  # deleting a missing table would fail
+        create = new_table(family, table, flags)
+        changes = [create, (_nft.NFT_MSG_DELTABLE, 0, family, name), create]  # deleting a missing table would fail
         changes += sets
         for chain, rules in chains.items():
-            changes += [_new_chain(chain), *(_new_rule(chain, rule, APPEND) for rule in rules)]
+            changes += [new_chain(chain), *(new_rule(chain, rule, APPEND) for rule in rules)]
         self._commit(changes, f"write nftables table {table}")
 
     def delete_table(self, table: str, family: int = IP) -> None:
         self._commit(
-            [(_NFT_MSG_DELTABLE, 0, family, _nft.text(_nft.NFTA_TABLE_NAME, table))], f"delete nftables table {table}"
+            [(_nft.NFT_MSG_DELTABLE, 0, family, _nft.text(_nft.NFTA_TABLE_NAME, table))],
+            f"delete nftables table {table}",
         )
 
     def delete_tables(self, names: Collection[str]) -> None:
@@ -447,19 +426,22 @@ class Nftables(Netlink):
 
     def put_chain(self, chain: Chain) -> None:
         """Create a base chain and its table, or set the policy of the existing one."""
-        table = (_NFT_MSG_NEWTABLE, CREATE, chain.family, _nft.text(_nft.NFTA_TABLE_NAME, chain.table))
-        self._commit([table, _new_chain(chain)], f"write nftables chain {chain.table} {chain.name}")
+        table = new_table(chain.family, chain.table)
+        self._commit([table, new_chain(chain)], f"write nftables chain {chain.table} {chain.name}")
 
     def delete_chains(self, chains: Sequence[Chain]) -> None:
         """Delete chains with their rules. They may call each other, but no other chain may call them."""
-        for kind, field in ((_NFT_MSG_DELRULE, _nft.NFTA_RULE_CHAIN), (_NFT_MSG_DELCHAIN, _nft.NFTA_CHAIN_NAME)):
+        for kind, field in (
+            (_nft.NFT_MSG_DELRULE, _nft.NFTA_RULE_CHAIN),
+            (_nft.NFT_MSG_DELCHAIN, _nft.NFTA_CHAIN_NAME),
+        ):
             for chain in chains:
                 values = _nft.text(_nft.NFTA_TABLE_NAME, chain.table) + _nft.text(field, chain.name)
                 self._commit([(kind, 0, chain.family, values)], f"delete nftables chain {chain.table} {chain.name}")
 
     def insert_rules(self, chain: Chain, rules: Sequence[bytes], comment: str) -> None:
         """Put rules at the head of a chain."""
-        changes = [_new_rule(chain, rule, 0, comment) for rule in reversed(rules)]
+        changes = [new_rule(chain, rule, 0, comment) for rule in reversed(rules)]
         self._commit(changes, f"insert into nftables chain {chain.table} {chain.name}")
 
     def delete_rules(self, family: int, table: str, rules: Sequence[Rule]) -> None:
@@ -467,5 +449,7 @@ class Nftables(Netlink):
             _nft.text(_nft.NFTA_RULE_CHAIN, rule.chain) + attribute(_nft.NFTA_RULE_HANDLE, rule.handle)
             for rule in rules
         )
-        changes = [(_NFT_MSG_DELRULE, 0, family, _nft.text(_nft.NFTA_TABLE_NAME, table) + place) for place in places]
+        changes = [
+            (_nft.NFT_MSG_DELRULE, 0, family, _nft.text(_nft.NFTA_TABLE_NAME, table) + place) for place in places
+        ]
         self._commit(changes, f"delete rules from nftables table {table}")

@@ -40,18 +40,13 @@ def error(version: int = 4) -> str:
     return f"{name} cannot add rules ({refusal})" if refusal else ""
 
 
-def line_limit() -> int | None:
-    """Return how many rules fit into one of this process's transactions, also of ``nft``. None means any number."""
-    return _transactions.line_limit()
-
-
 def transactions(text: str, staging_prefixes: Mapping[str, str]) -> list[str]:
     """Return the ``iptables-restore --noflush`` inputs with which this process can apply ``text``, in order.
 
     Only long input is split, and not for the machine's root. ``staging_prefixes`` begins the name of a temporary chain
     in each table, with at most 12 characters. A caller that dies halfway may leave such a chain.
     """
-    return _transactions.split(text, line_limit(), staging_prefixes)
+    return _transactions.split(text, _transactions.line_limit(), staging_prefixes)
 
 
 @cache

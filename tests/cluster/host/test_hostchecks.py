@@ -37,6 +37,12 @@ hide() {
         done
     done
 }
+# A kernel whose nf_tables refuses our rules.
+no_nftables() {
+    mkdir /run/site; export PYTHONPATH=/run/site:$PYTHONPATH
+    echo 'from minik8s.componentbase.linux import nfttrial
+nfttrial._try_in_new_namespace = lambda: "Operation not supported"' >/run/site/sitecustomize.py
+}
 put() { file=$(mktemp -p /run); printf "$2" >"$file"; mount --bind "$file" "$1"; }
 cgroup2() { umount -l /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; }
 user() { become="unshare --user --map-user=1000 --map-group=1000"; }
@@ -119,9 +125,9 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
     ("script", "check", "condition", "lost", "fix"),
     [
         (
-            "hide nft; program iptables-restore 'echo Extension conntrack is not supported >&2; exit 4'",
+            "no_nftables; program iptables-restore 'echo Extension conntrack is not supported >&2; exit 4'",
             "iptables",
-            "neither iptables nor nft works (iptables cannot add rules (Extension conntrack is not supported), and nft is",
+            "no nftables rules (Operation not supported), and iptables cannot add rules (Extension conntrack is not",
             "NetworkPolicies",
             "",  # it depends on this machine's kernel modules
         ),
@@ -148,9 +154,9 @@ def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path)
         ),
         pytest.param(
             "nft 'table ip filter { chain INPUT { type filter hook input priority 0; ct state vmap { invalid: drop }; }; }'"
-            "; hide nft",
+            "; no_nftables",
             "iptables",
-            "is incompatible, use 'nft' tool.), and nft is missing",
+            "is incompatible, use 'nft' tool.)",
             "NetworkPolicies",
             "",
             marks=pytest.mark.binary("nft"),
@@ -259,7 +265,7 @@ sed -n "/^\(warning\|error\) *$check$/,$ s/^ *fix: //p" before | head -n 1 >fix
 @pytest.mark.parametrize(
     ("script", "check", "fix"),
     [
-        ("apt; hide iptables nft", "iptables", "apt-get install -y iptables"),
+        ("apt; no_nftables; hide iptables", "iptables", "apt-get install -y iptables"),
         ("PATH=/usr/bin", "iptables", 'export PATH="$PATH:/usr/sbin"'),
         (
             "nobody; apt; hide newuidmap; echo other:100000:65536 >/etc/subuid; : >/etc/subgid",
@@ -390,7 +396,7 @@ def test_a_plain_user_gets_one_line_of_warning(python_on):
         "from minik8s.cluster.host.hostchecks import Progress, Spec, preflight;"
         "preflight(Spec('one', bridged=True, rootless=True, iptables=False), '', Progress(), accept_less=False)"
     )
-    _, said = python_on("nobody; hide iptables nft newuidmap", "-c", code)
+    _, said = python_on("nobody; no_nftables; hide iptables newuidmap", "-c", code)
     [line] = said.splitlines()
     assert "NetworkPolicies are not enforced; a container has one user only; pods have no CPU or process limits" in line
     assert line.endswith("(fix: mk8s doctor --fix)")
@@ -398,25 +404,16 @@ def test_a_plain_user_gets_one_line_of_warning(python_on):
 
 
 def test_strict_doctor_fails_on_a_warning(mk8s_on):
-    assert mk8s_on("hide iptables nft", "doctor", "--strict")[0] == 1
-
-
-@pytest.mark.binary("nft")
-@pytest.mark.parametrize("machine", ["hide iptables", "nobody; hide iptables", "program iptables-restore 'exit 4'"])
-def test_doctor_asks_for_no_iptables_where_nft_works(mk8s_on, machine):
-    _, said = mk8s_on(machine, "doctor")
-    assert "ok       iptables: not needed, because nft takes its place\n" in said
-    assert "iptables" not in mk8s_on(machine, "doctor", "--fix")[1]
+    assert mk8s_on("no_nftables; hide iptables", "doctor", "--strict")[0] == 1
 
 
 @pytest.mark.parametrize(
-    ("nft", "problem"),
-    [("echo 'nftables v0.9.8 (E.D.S.)'", "1.0.1 or later"), ("echo No such file >&2; exit 1", "No such")],
+    "machine", ["hide iptables nft", "nobody; hide iptables nft", "program iptables-restore 'exit 4'"]
 )
-def test_an_nft_that_cannot_write_the_proxys_rules_does_not_count(mk8s_on, nft, problem):
-    _, said = mk8s_on(f'hide iptables; program nft "{nft}"', "doctor")
-    assert "neither iptables nor nft works (iptables is missing, and nft cannot add rules (" in said
-    assert problem in said
+def test_doctor_asks_for_no_iptables_where_the_kernel_has_nftables(mk8s_on, machine):
+    _, said = mk8s_on(machine, "doctor")
+    assert "ok       iptables: not needed, because the kernel's nftables takes its place\n" in said
+    assert "iptables" not in mk8s_on(machine, "doctor", "--fix")[1]
 
 
 @pytest.mark.parametrize("command", ["doctor", "up"])
@@ -505,7 +502,7 @@ def test_in_a_terminal_the_profile_is_installed_only_by_consent(python_on, tmp_p
 
 #: A plain user's new machine with systemd. Its sudo has root's shell run the script, and waits for that.
 NEW_MACHINE = r"""
-nobody; apt; hide iptables nft newuidmap; : >/etc/subuid; : >/etc/subgid
+nobody; apt; no_nftables; hide iptables newuidmap; : >/etc/subuid; : >/etc/subgid
 mkdir -p /run/systemd/system; put /proc/1/comm 'systemd\n'
 mount -t tmpfs lib /var/lib; mkdir -p /var/lib/systemd/linger
 program loginctl 'touch /var/lib/systemd/linger/$2'

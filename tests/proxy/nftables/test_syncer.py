@@ -1,19 +1,22 @@
 """Tests for behaviour specific to the nftables mode. Shared behaviour is in ``../test_syncer.py``."""
 
+import errno
 import json
 import random
+import re
 from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.proxy.nftables.program import NftablesError
+from minik8s.componentbase.linux import nftcommands
+from minik8s.componentbase.linux.nftcommands import Ruleset
+from minik8s.proxy.nftables.kernel import NftablesError
 from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.rules import Settings
 from tests.proxy.netns import NODE_IP, POD_IPS
 from tests.proxy.node import NFTABLES, Node
 from tests.proxy.objects import endpoint_slice, service
-from tests.proxy.samples import DATA
 
 pytestmark = [
     pytest.mark.root,
@@ -43,13 +46,20 @@ def listed(node: Node) -> set[str]:
     return found
 
 
-@pytest.mark.parametrize("line_limit", [None, 1], ids=["atomic", "split"])
-async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(node: Node, line_limit: int | None) -> None:
+def one_step_each(steps: Any, capacity: int) -> list[Any]:
+    return list(filter(None, steps))
+
+
+@pytest.mark.parametrize("is_split", [False, True], ids=["atomic", "split"])
+async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(
+    node: Node, is_split: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Twenty times something happens to one of five Services that have addresses and pods in common."""
     dice = random.Random(3)
-    syncer(node)._line_limit = line_limit
+    if is_split:
+        monkeypatch.setattr(nftcommands, "transactions", one_step_each)
     for turn in range(20):
-        if line_limit and turn % 5 == 4:
+        if turn % 5 == 4:
             node.syncer.trigger_full()
         name = f"s{dice.randrange(5)}"
         if dice.random() < 0.2:
@@ -68,8 +78,7 @@ async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(node: Nod
         )
         await node.syncer.sync()
     stepwise = listed(node)
-    await node.nftables.clean_up()
-    syncer(node)._line_limit = None
+    node.run("nft", "flush", "ruleset")
     node.syncer.trigger_full()
     await node.syncer.sync()
     assert stepwise == listed(node)
@@ -83,17 +92,17 @@ async def test_a_service_answers_throughout_the_split_full_sync_after_a_failed_w
     write = node.nftables.write
     answers = []
 
-    async def write_and_ask(text: str) -> None:
-        await write(text)
-        answers.append((await node.network.ask("client", CLUSTER_IP, 80))[0])
-        answers.append((await node.network.ask("client", NODE_IP, 30080))[0])
+    async def write_and_ask(steps: Any) -> None:
+        for step in steps:
+            await write([step])
+            answers.append((await node.network.ask("client", CLUSTER_IP, 80))[0])
+            answers.append((await node.network.ask("client", NODE_IP, 30080))[0])
 
     monkeypatch.setattr(node.nftables, "write", AsyncMock(side_effect=NftablesError("Cannot allocate memory")))
     node.syncer.trigger_full()
     with pytest.raises(NftablesError):
         await node.syncer.sync()
     monkeypatch.setattr(node.nftables, "write", write_and_ask)
-    syncer(node)._line_limit = 1
     node.syncer.trigger_full()
     await node.syncer.sync()
     assert len(answers) > 10
@@ -139,13 +148,15 @@ async def test_node_ports_answer_on_the_loopback_address_if_it_is_named_and_only
     node.syncer.set_settings(Settings(node_ip=NODE_IP, node_port_addresses=("0.0.0.0/0", "127.0.0.0/8")))
     await node.serve(A, ports=NODE_PORT, type="NodePort")
     assert (await node.network.ask("node", "127.0.0.1", 30080))[0] == "pod-a"
-    assert 'ip daddr 127.0.0.0/8 iif != "lo"' in node.run("nft", "list", "chain", "ip", "kube-proxy", "filter-input")
+    assert 'ip daddr 127.0.0.0/8 iifname != "lo"' in node.run(
+        "nft", "list", "chain", "ip", "kube-proxy", "filter-input"
+    )
 
 
 async def test_session_affinity_survives_a_proxy_restart_and_a_timeout_change(node: Node) -> None:
     await node.serve(A, B, sessionAffinity="ClientIP")
     [before] = await node.spread("client", CLUSTER_IP, 80, calls=4)
-    node.syncer = NftablesProxier(node.tracker, Settings(node_ip=NODE_IP), tables=node.nftables)
+    node.syncer = NftablesProxier(node.tracker, Settings(node_ip=NODE_IP), kernel=node.nftables)
     await node.syncer.sync()
     assert list(await node.spread("client", CLUSTER_IP, 80, calls=12)) == [before]
     shorter = {"clientIP": {"timeoutSeconds": 60}}
@@ -169,9 +180,9 @@ async def test_stale_chains_of_an_earlier_proxy_are_flushed_then_deleted(
 
 async def test_a_flushed_table_is_noticed_and_written_again(node: Node) -> None:
     await node.serve(A)
-    assert await node.nftables.alive()
+    assert await syncer(node)._alive()
     node.run("nft", "flush", "ruleset")
-    assert not await node.nftables.alive()
+    assert not await syncer(node)._alive()
     node.syncer.trigger_full()
     await node.syncer.sync()
     assert (await node.network.ask("node", CLUSTER_IP, 80))[0] == "pod-a"
@@ -201,6 +212,60 @@ async def test_kernel_accepts_the_longest_chain_names(node: Node) -> None:
         await node.network.ask("node", CLUSTER_IP, 81)
 
 
-async def test_kernel_accepts_every_golden_ruleset(node: Node) -> None:
-    for transcript in DATA.glob("*.nft"):
-        node.run("nft", "--check", "--file", str(transcript))
+async def test_a_table_that_the_program_nft_wrote_is_taken_over(node: Node) -> None:
+    """Earlier releases ran it."""
+    await node.serve(A, B, sessionAffinity="ClientIP")
+    ours = listed(node)
+    text = node.run("nft", "list", "ruleset")
+    node.run("nft", "flush ruleset; " + text)
+    node.run("nft", "add element ip kube-proxy service-ips { 10.96.0.99 . sctp . 1 : drop }")
+    node.syncer = NftablesProxier(node.tracker, syncer(node)._settings, kernel=node.nftables)
+    await node.syncer.sync()
+    assert listed(node) == ours
+
+
+async def test_table_is_recreated_once_while_an_error_lasts(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    await node.serve(A)
+    commit = Ruleset._commit
+    texts = []
+
+    def commit_only_the_frame(ruleset, changes, action, details):
+        if "flush set ip kube-proxy nodeport-ips" not in details:
+            raise OSError(errno.ENOMEM, "refused")
+        texts.extend(details)
+        commit(ruleset, changes, action, details)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(nftcommands, "transactions", one_step_each)
+        patch.setattr(Ruleset, "_commit", commit_only_the_frame)
+        node.syncer.trigger_full()
+        for _ in range(5):
+            with pytest.raises(NftablesError):
+                await node.syncer.sync()
+    assert texts.count("delete table ip kube-proxy") == 1
+
+
+async def test_other_services_go_on_when_one_chain_is_too_long(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Ruleset, "_capacity", lambda _: 20_000)
+    held_back = {}
+    node.syncer.on_held_back = held_back.__setitem__
+
+    def add(name, cluster_ip, endpoints):
+        node.tracker.service_changed(service(name, cluster_ip, sessionAffinity="ClientIP"))
+        node.tracker.slice_changed(endpoint_slice(name, {"": 8080}, [f"10.244.0.{n}" for n in range(endpoints)]))
+
+    def served():
+        return set(re.findall(r"10\.96\.0\.\d+", node.run("nft", "list", "map", "ip", "kube-proxy", "service-ips")))
+
+    add("web", "10.96.0.1", 1)
+    await node.syncer.sync()
+    add("huge", "10.96.0.2", 100)
+    add("other", "10.96.0.3", 1)
+    with pytest.raises(NftablesError):
+        await node.syncer.sync()
+    await node.syncer.sync()
+    assert served() == {"10.96.0.1", "10.96.0.3"}
+    assert "sudo sysctl net.core.wmem_max=" in held_back["default/huge"]
+    add("huge", "10.96.0.2", 2)
+    await node.syncer.sync()
+    assert served() == {"10.96.0.1", "10.96.0.2", "10.96.0.3"}

@@ -4,58 +4,83 @@
 """
 
 import os
+from dataclasses import replace
 
 import pytest
 import yaml
 
+from minik8s.componentbase.linux.nftcommands import Command, Table
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.nftables import names
+from minik8s.proxy.nftables.frame import frame
 from minik8s.proxy.nftables.part import part
-from minik8s.proxy.nftables.table import Table, changes, whole
+from minik8s.proxy.nftables.table import Content, steps
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
+from tests.componentbase.linux.nft import assert_same_as_nft
 from tests.proxy.objects import scenario
 from tests.proxy.samples import DATA, WEB, endpoint
 
+NAMES = sorted(path.stem for path in DATA.glob("*.yaml"))
+TABLE = Table(4, names.TABLE)
 
-@pytest.mark.parametrize("name", sorted(path.stem for path in DATA.glob("*.yaml")))
-def test_table_matches_the_golden_file(name: str) -> None:
+
+def full_sync(name: str) -> list[Command]:
     tracker, settings = scenario(yaml.safe_load((DATA / f"{name}.yaml").read_text()))
     ports = [(port, tracker.endpoints(key, port)) for key in sorted(tracker.services()) for port in tracker.ports(key)]
-    wanted = Table.from_parts(part(port, endpoints, settings) for port, endpoints in ports)
-    text = whole(wanted, settings, service_cidrs=["172.30.0.0/16" if settings.family == 4 else "fd00:10:96::/112"])
+    wanted = Content.from_parts(part(port, endpoints, settings) for port, endpoints in ports)
+    commands = frame(settings, ["172.30.0.0/16" if settings.family == 4 else "fd00:10:96::/112"])
+    return commands + [each for step in steps(Table(settings.family, names.TABLE), Content(), wanted) for each in step]
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_table_matches_the_golden_file(name: str) -> None:
+    text = "".join(f"{command.text}\n" for command in full_sync(name))
     golden = DATA / f"{name}.nft"
     if os.environ.get("UPDATE_GOLDEN"):
         golden.write_text(text)
     assert text == golden.read_text()
 
 
-def table(*endpoints: Endpoint, port: ServicePort = WEB) -> Table:
-    return Table.from_parts([part(port, endpoints, Settings())])
+@pytest.mark.root
+@pytest.mark.binary("nft")
+@pytest.mark.parametrize("name", NAMES)
+def test_table_is_the_one_that_nft_would_write(name: str) -> None:
+    assert_same_as_nft(full_sync(name))
+
+
+def table(*endpoints: Endpoint, port: ServicePort = WEB) -> Content:
+    return Content.from_parts([part(port, endpoints, Settings())])
+
+
+def changes(before: Content, wanted: Content) -> list[list[str]]:
+    return [[command.text for command in step] for step in steps(TABLE, before, wanted)]
 
 
 def test_endpoint_change_rewrites_only_the_balancing_rule() -> None:
-    assert changes(table(endpoint(1)), table(endpoint(1)), 4) == ""
-    assert changes(table(endpoint(1)), table(endpoint(2)), 4).splitlines() == [
-        "flush chain ip kube-proxy service-PFISGYVC-default/web/tcp/",
-        "table ip kube-proxy {",
-        "\tchain service-PFISGYVC-default/web/tcp/ {",
-        "\t\tmeta l4proto tcp dnat to 10.244.0.2:8080",
-        "\t}",
-        "}",
+    assert changes(table(endpoint(1)), table(endpoint(1))) == []
+    chain = "ip kube-proxy service-PFISGYVC-default/web/tcp/"
+    assert changes(table(endpoint(1)), table(endpoint(2))) == [
+        [f"flush chain {chain}", f"add rule {chain} meta l4proto tcp dnat to 10.244.0.2:8080"]
     ]
 
 
 def test_losing_all_endpoints_moves_a_service_to_the_no_endpoint_maps() -> None:
-    lines = [line.strip() for line in changes(table(endpoint(1)), table(), 4).splitlines()]
-    assert lines[1:] == [
-        "delete element ip kube-proxy service-ips {",
-        "10.96.0.10 . tcp . 80,",
-        "}",
-        "add element ip kube-proxy no-endpoint-services {",
-        '10.96.0.10 . tcp . 80 comment "default/web" : goto reject-chain,',
-        "}",
+    assert changes(table(endpoint(1)), table())[0] == [
+        "delete element ip kube-proxy service-ips { 10.96.0.10 . tcp . 80 }",
+        'add element ip kube-proxy no-endpoint-services { 10.96.0.10 . tcp . 80 comment "default/web" : goto reject-chain }',
     ]
+
+
+def test_an_address_is_never_served_without_its_source_ranges() -> None:
+    port = replace(WEB, load_balancer_ips=("203.0.113.9",), source_ranges=("10.0.0.0/8",))
+    [step] = (step for step in changes(Content(), table(endpoint(1), port=port)) if "203.0.113.9" in step[0])
+    assert [text.split()[4] for text in step] == ["service-ips", "firewall-ips"]
+
+
+def test_an_ipv6_key_is_spelled_as_the_kernels_is_read() -> None:
+    port = replace(WEB, cluster_ip="FD00:0::0.1.0.2")
+    assert (names.CLUSTER_IPS, "fd00::1:2") in part(port, [], Settings(family=6)).elements
 
 
 def test_first_service_wins_a_conflicting_address_and_port() -> None:
@@ -63,8 +88,8 @@ def test_first_service_wins_a_conflicting_address_and_port() -> None:
         ServicePort(f"default/{name}", "", "tcp", ip, 80, external_ips=("203.0.113.9",))
         for name, ip in (("a", "10.96.0.1"), ("b", "10.96.0.2"))
     )
-    both = Table.from_parts(part(port, [endpoint(1)], Settings()) for port in (first, second))
-    assert both.elements[names.SERVICE_IPS, "203.0.113.9 . tcp . 80"] == f" : goto external-{names.of_port(first)}"
+    both = Content.from_parts(part(port, [endpoint(1)], Settings()) for port in (first, second))
+    assert both.elements[names.SERVICE_IPS, "203.0.113.9 . tcp . 80"].verdict == f"goto external-{names.of_port(first)}"
 
 
 def test_chain_names_match_upstream_and_fit_the_nftables_limit() -> None:

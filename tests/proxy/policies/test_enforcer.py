@@ -221,7 +221,7 @@ async def test_change_of_back_end_leaves_no_rules_and_opens_no_pod(
     with monkeypatch.context() as patch:
         patch.setattr(_backends, "remove_rules", remove_once_both_are_in_force)
         if is_uninstalled:
-            for program in ["nft"] if other == "nftables" else ["iptables", "iptables-save", "iptables-restore"]:
+            for program in [] if other == "nftables" else ["iptables", "iptables-save", "iptables-restore"]:
                 os.symlink(shutil.which(program), tmp_path / program)
             patch.setenv("PATH", str(tmp_path))
             assert await _backends.first_usable(4) == other

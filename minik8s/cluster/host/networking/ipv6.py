@@ -4,7 +4,7 @@ import contextlib
 from pathlib import Path
 
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux import nftprogram, xtables
+from minik8s.componentbase.linux import nfttrial, xtables
 
 _CONF = Path("/proc/sys/net/ipv6/conf")
 
@@ -15,7 +15,7 @@ def missing() -> str:
         return "the kernel has no IPv6"
     if not xtables.error():
         return xtables.error(6)
-    return nftprogram.error() and f"it needs iptables or nft, but {xtables.error()}, and {nftprogram.error()}"
+    return nfttrial.error() and f"it needs a packet filter, but {nfttrial.error()}, and {xtables.error()}"
 
 
 def subnet(spec: Spec) -> str:

@@ -23,7 +23,7 @@ from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin
 from minik8s.componentbase.host import programs, roots, system
-from minik8s.componentbase.linux import netns, nftables, nftprogram, xtables
+from minik8s.componentbase.linux import netns, nftables, nfttrial, xtables
 from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.linux.routepolicy import LOCAL_TABLE, MAIN_TABLE, RoutePolicy
@@ -51,21 +51,17 @@ def has_iptables() -> bool:
 
 
 def has_filter_program() -> bool:
-    """Return whether iptables or nft works. Either can write the rules of Services and NetworkPolicies."""
-    return has_iptables() or not nftprogram.error()
+    """Return whether iptables or nftables works. Either can hold the rules of Services and NetworkPolicies."""
+    return has_iptables() or not nfttrial.error()
 
 
 def filter_program_error() -> str:
-    """Return why neither iptables nor nft can be used, or an empty string if one can."""
-    if has_filter_program():
-        return ""
-    if not xtables.installed() and not nftprogram.installed():
-        return "neither iptables nor nft is installed (Debian packages iptables and nftables)"
-    return f"neither iptables nor nft works: {xtables.error()}, and {nftprogram.error()}"
+    """Return why neither iptables nor nftables can be used, or an empty string if one can."""
+    return "" if has_filter_program() else f"{nfttrial.error()}, and {xtables.error()}"
 
 
 def choose_filter_program(spec: Spec) -> None:
-    """Record in the spec which program writes this machine's rules: iptables if it works, or else nft."""
+    """Record in the spec how this machine's rules are written: by iptables if it works, or else as nftables."""
     spec.iptables = has_iptables()
     spec.nftables = not spec.iptables and has_filter_program()
 

@@ -3,8 +3,9 @@
 import shutil
 from pathlib import Path
 
-from minik8s._proxymodes import Mode
+from minik8s._proxymodes import NFTABLES, Mode
 from minik8s.componentbase.host import programs
+from minik8s.componentbase.linux import nfttrial
 from minik8s.componentbase.linux.privileges import has_root
 
 _MODULES = Path("/sys/module")
@@ -15,13 +16,15 @@ def why_unusable(mode: Mode, *, dry_run: bool = False) -> str:
 
     Its kernel module is loaded, except in a ``dry_run``, because a proxy in a pod cannot do that.
     """
+    if mode is NFTABLES and (error := nfttrial.error()):
+        return f"cannot work here, because {error}: choose iptables, or see mk8s doctor"
     if mode.kernel_module:
         if not has_root():
             return "needs root: use sudo, or choose nftables"
         if not _load(mode.kernel_module, dry_run=dry_run):
             return f"needs the kernel module {mode.kernel_module}, which this kernel lacks: choose nftables or iptables"
     for command, package in mode.programs.items():
-        if shutil.which(command, path=_search_path()) is None:
+        if shutil.which(command) is None:
             return f"needs the command {command} on PATH (Debian package {package})"
     return ""
 
@@ -34,12 +37,3 @@ def _load(name: str, *, dry_run: bool) -> bool:
         return programs.run(["modprobe", *(["--dry-run"] if dry_run else []), name]).code == 0
     except OSError:
         return False
-
-
-def _search_path() -> str | None:
-    """Return where the proxies look for commands. Those of a plain user search the sbin folders too."""
-    if has_root():
-        return None
-    from minik8s.cluster.host.networking import rootless
-
-    return rootless.search_path()

@@ -41,7 +41,7 @@ def choose(spec: Spec, home: Home, progress: Progress, *, may_use_layout: bool) 
 
 def _against_pods(spec: Spec) -> Iterator[str]:
     if not isinstance(spec.network, Bridged) or not network.has_filter_program():
-        yield "such pods need iptables or nft, and nodes with networks of their own"
+        yield "such pods need a packet filter, and nodes with networks of their own"
     if spec.runtime != "native" or selection.nodes_with(spec, "kubelet") or selection.nodes_with(spec, "proxy"):
         yield "such pods need minik8s's own kubelet, proxy and runtime"
     if spec.config.uses_hollow_nodes:

@@ -7,6 +7,7 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
+from minik8s._proxymodes import NFTABLES
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.fullplan import components
 from minik8s.cluster.planning.parts import Process
@@ -77,6 +78,8 @@ def _cluster_problem(spec: Spec, home: Home, name: str) -> str:
         return ""
     if not isinstance(spec.network, HostBridge):
         return "it needs root, and nodes with network namespaces of their own"
+    if component == "proxy" and spec.proxy_mode is NFTABLES:
+        return "" if shutil.which("nft") else "nft is missing (Debian package nftables)"
     if not spec.iptables and not (component == "proxy" and spec.nftables):
         return "iptables is missing (Debian package iptables)"
     return _runtime_problem(home, node) if component == "kubelet" else ""

@@ -22,7 +22,7 @@ from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import API_BALANCER, Spec
 from minik8s.cluster.state.variants import Bridged, HostBridge
 from minik8s.componentbase import optional
-from minik8s.componentbase.linux import nftprogram, xtables
+from minik8s.componentbase.linux import nfttrial, xtables
 
 if TYPE_CHECKING:
     import subprocess
@@ -39,7 +39,7 @@ def complete_spec(spec: Spec, home: Home) -> None:
         network.choose_filter_program(spec)
     else:  # _check_host tries them later
         spec.iptables = xtables.installed()
-        spec.nftables = not spec.iptables and nftprogram.installed()
+        spec.nftables = not spec.iptables
 
 
 def preflight(startup: Startup) -> None:
@@ -76,7 +76,7 @@ def _check_host(startup: Startup) -> None:
         network.choose_filter_program(spec)
     elif isinstance(spec.network, Bridged) and startup.options.adopt_running:
         # An upgrade replaces the proxies, and a host without iptables has its own rules in nftables already.
-        spec.nftables = not spec.iptables and (spec.nftables or not nftprogram.error())
+        spec.nftables = not spec.iptables and (spec.nftables or not nfttrial.error())
     if not startup.options.adopt_running:
         startup.findings = hostchecks.warn(_host(startup), startup.findings, startup.progress)
 
@@ -86,7 +86,7 @@ def _check_own_cni(spec: Spec, netns_error: str) -> None:
     if not isinstance(spec.network, Bridged):
         raise ClusterError(f"{field} needs nodes with networks of their own, and {netns_error}")
     if not spec.has_kernel_rules:
-        cause = network.filter_program_error() or "this cluster started without iptables and nft"
+        cause = network.filter_program_error() or "this cluster started without one"
         raise ClusterError(f"{field} needs a packet filter, and {cause}")
     if spec.runtime == "containerd":
         raise ClusterError(f"{field} does not go with --runtime containerd, whose nodes share one CNI configuration")

@@ -60,7 +60,9 @@ def test_machine_without_namespaces_or_iptables_is_told_what_is_missing(monkeypa
     with pytest.raises(ClusterError, match="namespaces of their own, and not root"):
         checks.check(spec_of(bridged=False), None, "not root", is_running=False)
     monkeypatch.setattr(checks.network, "has_filter_program", lambda: False)
-    with pytest.raises(ClusterError, match="neither iptables nor nft"):
+    monkeypatch.setattr(checks.network.xtables, "error", lambda: "iptables is missing")
+    monkeypatch.setattr(checks.network.nfttrial, "error", lambda: "no nftables")
+    with pytest.raises(ClusterError, match="no nftables, and iptables is missing"):
         checks.check(spec_of(), None, "", is_running=False)
 
 
