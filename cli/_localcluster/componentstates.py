@@ -1,17 +1,21 @@
 """Finds the components of a local cluster that do not run, which the API shows late or not at all."""
 
 import re
+from functools import partial
 
 from minik8s.cli._localcluster.lookup import home_of
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import network
+from minik8s.cluster.host.networking import firewall, network
 from minik8s.cluster.operations import faults
 from minik8s.cluster.operations.health import lockouts, stalecode
 from minik8s.cluster.operations.health.status import status_of
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import HostBridge
 from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.linux.privileges import has_root
 from minik8s.diagnosis import ComponentState, Survey
+from minik8s.diagnosis.model import FirewallState
 from minik8s.diagnosis.walk import diagnose_components
 from minik8s.kubeclient import ApiError, Client
 
@@ -56,7 +60,7 @@ def stale_code(config: Config) -> str:
 async def locked(config: Config, states: States) -> States:
     """Return what keeps a local cluster with these :func:`components` from writing, as ``locked`` states.
 
-    A firewall that cuts its pods off is there as ``blocked``.
+    A firewall that cuts its pods off is there as ``blocked``, and any other as a :class:`FirewallState`.
     """
     if not states or not has_api(states) or (home := home_of(config)) is None:
         return {}
@@ -71,7 +75,12 @@ def _firewall(spec: Spec) -> States:
         problem = network.reload_problem(spec)
     except ClusterError:  # `status` reports that
         return {}
-    return {"firewall": ComponentState("blocked", problem.cause, problem.fix or "see mk8s doctor")} if problem else {}
+    if problem:
+        return {"firewall": ComponentState("blocked", problem.cause, problem.fix or "see mk8s doctor")}
+    if not isinstance(spec.network, HostBridge) or not spec.node_names or not has_root():
+        return {}
+    node = str(network.NETNS / spec.namespace(spec.node_names[0]))
+    return {"firewall": FirewallState("running", denial=partial(firewall.denial, spec, node))}
 
 
 async def is_starting(client: Client, states: States) -> bool:

@@ -1,7 +1,7 @@
 """Reads the nftables tables of the host's own firewalls, and inserts and deletes our rules, which a comment marks."""
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from minik8s.componentbase.linux import nftables
 from minik8s.componentbase.linux.nftables import Chain, Nftables, Rule
@@ -57,10 +57,15 @@ def has_rules(chain: Chain, rules: list[Rule], comment: str) -> bool:
     return any(rule.chain == chain.name and rule.comment == comment for rule in rules)
 
 
-def insert_once(netlink: Nftables, chain: Chain, existing: list[Rule], wanted: list[bytes], comment: str) -> None:
-    if not has_rules(chain, existing, comment):
+def replace(netlink: Nftables, wanted: Mapping[Chain, list[bytes]], comment: str) -> None:
+    """Put rules at the head of chains, and then delete the older ones with this comment from all firewalls' tables."""
+    for chains, rules in list(filter_tables(netlink)):
         with contextlib.suppress(PermissionError):  # a daemon owns the table: a probe finds out whether it matters
-            netlink.insert_rules(chain, wanted, comment)
+            for chain in chains:
+                if chain in wanted:
+                    netlink.insert_rules(chain, wanted[chain], comment)
+            if older := [rule for rule in rules if rule.comment == comment]:
+                netlink.delete_rules(chains[0].family, chains[0].table, older)
 
 
 def delete_rules(netlink: Nftables, comment: str) -> list[str]:

@@ -3,7 +3,7 @@
 import re
 import shlex
 import textwrap
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
@@ -44,6 +44,17 @@ class ComponentState:
         state, _, rest = given.partition(": ")
         report, _, remedy = rest.partition("\n") if state in _WITH_REMEDY else (rest, "", "")
         return cls(state, report, remedy)
+
+
+@dataclass(frozen=True, kw_only=True)
+class FirewallState(ComponentState):
+    """The firewall of a local cluster's machine, while it lets the cluster work.
+
+    ``denial`` tries a TCP port of the machine from a node. If the firewall blocks it, it returns the cause and the
+    command that opens the port.
+    """
+
+    denial: Callable[[int], tuple[str, str] | None]
 
 
 #: By the component's name.

@@ -9,11 +9,12 @@ import sys
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import containers_of
+from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Rootless
+from minik8s.cluster.state.variants import HostBridge, Rootless
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import programs
 from minik8s.kubeclient import ApiError
@@ -76,6 +77,7 @@ class OperatorPod:
     """An :class:`._process.Operator` whose every incarnation is a new Pod."""
 
     def __init__(self, home: Home, observer: Observer, setup: Setup) -> None:
+        self._home = home
         self._spec = Spec.load(home)
         self._observer = observer
         self._setup = setup
@@ -94,7 +96,11 @@ class OperatorPod:
     def listener(self) -> socket.socket:
         # Without root, a relay carries a Pod's connections to some address of this machine other than loopback.
         address = "0.0.0.0" if isinstance(self._spec.network, Rootless) else self._spec.host_address
-        return socket.create_server((address, 0))
+        listener = socket.create_server((address, 0))
+        if isinstance(self._spec.network, HostBridge):  # the machine's firewall admits Pods to the cluster's ports only
+            self._spec.ports["operator-proxy"] = listener.getsockname()[1]
+            network.restore_filter(self._spec, str(self._home.path))
+        return listener
 
     async def start(self, port: int) -> None:
         self._incarnations += 1

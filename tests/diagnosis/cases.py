@@ -7,6 +7,7 @@ that does not, and words of the answer.
 from functools import partial
 
 from minik8s.diagnosis import ComponentState
+from minik8s.diagnosis.model import FirewallState
 from minik8s.kubeclient import failureevents
 from minik8s.kubeclient.federation import API_VERSION, MANAGED_BY, MANAGED_BY_LABEL
 from tests.diagnosis.memory import (
@@ -464,6 +465,11 @@ CASES = {
             pod("curl: (7) Failed to connect to host.minik8s.internal port 5432 after 1 ms: Couldn't connect to server"),
             Options(listening=[(address, 5432)])],
         "127.0.0.1", "0.0.0.0", "listens only on 127.0.0.1:5432"),
+    "machine_firewall": (
+        lambda denial: [
+            pod("curl: (28) Failed to connect to host.minik8s.internal port 5432 after 8 ms: Timeout was reached"),
+            Options(listening=[("0.0.0.0", 5432)], stopped={"firewall": FirewallState("running", denial={5432: denial}.get)})],
+        ("its firewall blocks that", "sudo open it"), None, "5432, but its firewall blocks that"),
     "no_route_to_cluster": (
         lambda is_routed: [
             f"http://{pod()['status']['podIP']}/", pod(), Options(connection_error="timed out", is_routed=is_routed)],

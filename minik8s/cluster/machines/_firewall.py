@@ -1,9 +1,10 @@
 """Opens the firewall of a host without iptables for what it forwards between machines, and reverts that."""
 
 from minik8s.cluster import _firewalltables
+from minik8s.cluster.host.networking import packetfilter
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.linux import nftables
-from minik8s.componentbase.linux.nftables import ACCEPT, Nftables, iifname
+from minik8s.componentbase.linux.nftables import ACCEPT, Nftables
 
 
 def _comment(spec: Spec) -> str:
@@ -11,20 +12,21 @@ def _comment(spec: Spec) -> str:
 
 
 def allow(spec: Spec, gateway_link: str) -> None:
-    """Let other tables pass what this host forwards for a cluster on several machines, and input from the gateway.
+    """Let other tables pass what this host forwards for a cluster on several machines, and the gateway's API calls.
 
     This is for a host without iptables, whose own table must reject what is not the cluster's. Raises OSError.
     """
     with Nftables() as netlink:
-        for chain, rules in list(_firewalltables.denying(netlink)):
+        wanted = {}
+        for chain, _ in _firewalltables.denying(netlink):
             if chain.family == nftables.IP6:
                 continue
             ipv4 = nftables.nfproto(nftables.IP) if chain.family == nftables.INET else b""
             if chain.hook == nftables.FORWARD:
-                wanted = [ipv4 + match(spec.subnet) + ACCEPT for match in (nftables.saddr, nftables.daddr)]
-                _firewalltables.insert_once(netlink, chain, rules, wanted, _comment(spec))
+                wanted[chain] = [ipv4 + match(spec.subnet) + ACCEPT for match in (nftables.saddr, nftables.daddr)]
             elif chain.hook == nftables.INPUT and gateway_link:
-                _firewalltables.insert_once(netlink, chain, rules, [iifname(gateway_link) + ACCEPT], _comment(spec))
+                wanted[chain] = packetfilter.nftables_input_rules(spec, gateway_link, chain)
+        _firewalltables.replace(netlink, wanted, _comment(spec))
 
 
 def is_open(spec: Spec) -> bool:

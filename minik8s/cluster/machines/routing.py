@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery import hollow, meta, podnetworks
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import edge, gateway, network
+from minik8s.cluster.host.networking import edge, gateway, network, packetfilter
 from minik8s.cluster.machines import _nftables, iproute, tunnels, wireguard
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import GATEWAY
@@ -195,7 +195,7 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]], topology: Topology 
         ]
     chains: dict[OptionalChain, tuple[str, ...]] = {}
     if is_holder:
-        chains[GATEWAY_INPUT] = (f"-i {spec.link(GATEWAY)} -j ACCEPT",)
+        chains[GATEWAY_INPUT] = tuple(packetfilter.input_rules(spec, spec.link(GATEWAY)))
         chains[MASQUERADE] = (f"-s {gateway.address(spec)}/32 ! -d {spec.subnet} -j MASQUERADE",)
     mac_address = tunnels.link_address(IPv4Address(spec.joined.address))
     end = tunnels.VxlanEndpoint(mac_address, str(pod_cidr.network_address), mac_addresses)  # no pod has that address

@@ -119,6 +119,22 @@ ESTABLISHED = (
     + _nft.compare(struct.pack("=I", 0), negate=True)
 )
 
+#: ``tcp flags & ack != 0``
+TCP_ACK = (
+    protocol("tcp")
+    + _nft.payload(_nft.NFT_PAYLOAD_TRANSPORT_HEADER, 13, 1)
+    + _nft.mask(b"\x10")
+    + _nft.compare(b"\x10")
+)
+#: ``icmpv6 type nd-neighbor-solicit``, and ``nd-neighbor-advert``
+NEIGHBOUR_DISCOVERY = tuple(
+    _meta(_nft.NFT_META_L4PROTO)
+    + _nft.compare(bytes([58]))
+    + _nft.payload(_nft.NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1)
+    + _nft.compare(bytes([kind]))
+    for kind in (135, 136)
+)
+
 
 #: ``fib daddr type local``
 LOCAL_DESTINATION = _nft.fib(_nft.NFT_FIB_RESULT_ADDRTYPE, _nft.NFTA_FIB_F_DADDR) + _nft.compare(

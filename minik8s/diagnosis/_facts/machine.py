@@ -1,5 +1,6 @@
 """The facts about the machine on which the question is asked."""
 
+import asyncio
 import contextlib
 import os
 from ipaddress import ip_address
@@ -12,6 +13,7 @@ from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.diagnosis._facts import names
 from minik8s.diagnosis._facts.store import Facts
 from minik8s.diagnosis._sockets import Socket, Sockets
+from minik8s.diagnosis.model import FirewallState
 from minik8s.diagnosis.reader import Reader
 
 
@@ -24,6 +26,14 @@ def listeners(facts: Facts, port: int) -> list[Socket] | None:
     """Return the machine's TCP listeners on a port, or None if the cluster's machine cannot be seen from here."""
     sockets = facts.read("machine's sockets", _sockets, None)
     return None if sockets is None else sockets.on_port(port, "TCP")
+
+
+def firewall_denial(facts: Facts, port: int) -> tuple[str, str] | None:
+    """Return the cause and the remedy, if the machine's firewall is known to keep pods from a TCP port."""
+    firewall = facts.states.get("firewall")
+    if not isinstance(firewall, FirewallState):
+        return None
+    return facts.read(("firewall", port), lambda _: asyncio.to_thread(firewall.denial, port), None)
 
 
 def runs_cluster(facts: Facts) -> bool:

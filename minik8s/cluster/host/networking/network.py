@@ -309,7 +309,9 @@ def _probe(spec: Spec, tables: list[str] | None) -> firewall.Problem | None:
         if not (bridge and bridge.up and has_address):
             cause = f"the bridge {spec.bridge} is down or has lost {spec.host_address}"
             return firewall.Problem(cause, f"mk8s up --name {spec.name}")
-        if firewall.connects(spec.host_address, str(NETNS / spec.namespace(spec.node_names[0]))):
+        if firewall.connects(
+            spec.host_address, str(NETNS / spec.namespace(spec.node_names[0])), spec.port("apiserver-0")
+        ):
             return None
         if route := diversion(spec, spec.node_address(spec.node_names[0])):
             return firewall.Problem(f"the nodes cannot reach the API server, because {route}", _routing_remedy(spec))

@@ -25,6 +25,7 @@ from tests.waiting import eventually
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "nft")]
 
 OWNER = "/tmp/a-cluster-behind-a-firewall"
+API, STORE = 6443, 2379
 POLICIES = (
     "*filter\n:INPUT DROP [0:0]\n:FORWARD DROP [0:0]\n:OUTPUT {} [0:0]\n"
     "-A INPUT -i lo -j ACCEPT\n-A OUTPUT -o lo -j ACCEPT\nCOMMIT\n"
@@ -56,7 +57,7 @@ def lan():
 
 @pytest.fixture
 def spec(lan):
-    made = Spec(f"fw{os.getpid()}", slot=7)
+    made = Spec(f"fw{os.getpid()}", slot=7, ports={"apiserver-0": API, "etcd-0/client": STORE})
     yield made
     network.remove(made, OWNER)
 
@@ -72,17 +73,18 @@ def ruleset():
 
 
 @contextlib.contextmanager
-def client_and_address(source, target, address):
+def client_and_address(source, target, address, port):
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
     with inside(target):
-        server = socket.create_server((address, 0))
+        server = socket.create_server((address, port), family=family)
     with inside(source):
-        client = socket.socket()
+        client = socket.socket(family)
     with server, client:
         yield client, server.getsockname()
 
 
-def connects(source, target, address):
-    with client_and_address(source, target, address) as (client, server):
+def connects(source, target, address, port=API):
+    with client_and_address(source, target, address, port) as (client, server):
         client.settimeout(20)
         return client.connect_ex(server) == 0
 
@@ -93,9 +95,9 @@ def counted(name):
     ]
 
 
-def is_filtered(source, target, address):
+def is_filtered(source, target, address, port=API):
     """Return whether a connection's first packet reaches the host's firewall, and does not leave it."""
-    with client_and_address(source, target, address) as (client, server):
+    with client_and_address(source, target, address, port) as (client, server):
         chains = "".join(
             f"chain {hook} {{ type filter hook {hook} priority 1000; tcp dport {server[1]} counter name {name}; }}\n"
             for hook, name in (("prerouting", "arrived"), ("input", "passed"), ("forward", "passed"))
@@ -112,7 +114,7 @@ def is_filtered(source, target, address):
 
 @pytest.mark.parametrize("iptables", [True, False], ids=["with iptables", "without"])
 @pytest.mark.parametrize("name", FIREWALLS)
-def test_only_the_bridge_passes_the_firewall_and_removal_restores_it(lan, spec, name, iptables):
+def test_only_the_clusters_needs_pass_the_firewall_and_removal_restores_it(lan, spec, name, iptables):
     load(*FIREWALLS[name])
     spec.iptables, before = iptables, ruleset()
     network.ensure(spec, OWNER)
@@ -127,10 +129,52 @@ def test_only_the_bridge_passes_the_firewall_and_removal_restores_it(lan, spec, 
     assert is_filtered(neighbour, host, lan.addresses["host"])
     assert is_filtered(neighbour, node, spec.node_address("node-1"))
     assert not is_filtered(node, host, spec.host_address)
+    assert is_filtered(node, host, spec.host_address, 5432)
+    assert is_filtered(node, host, spec.host_address, STORE)
     assert not is_filtered(node, neighbour, lan.addresses["neighbour"])
     assert "incompatible" not in run("iptables-save")
     assert network.remove(spec, OWNER) == []
     assert ruleset() == before
+
+
+@pytest.mark.parametrize("name", ["iptables input", "nftables policies"])
+def test_rule_of_an_earlier_release_that_accepts_the_whole_bridge_is_replaced(lan, spec, name):
+    load(*FIREWALLS[name])
+    network.ensure(spec, OWNER)
+    if name == "iptables input":
+        run("iptables", "-I", "MK8S-7-IN", "-i", "mk8s7", "-j", "ACCEPT")
+    else:
+        load("nft -f -", 'insert rule inet filter input iifname "mk8s7" accept comment "minik8s mk8s7"')
+    call = (spec.namespace("node-1"), lan.namespace("host"), spec.host_address, 5432)
+    assert not is_filtered(*call)
+    network.ensure(spec, OWNER)
+    assert is_filtered(*call)
+
+
+@pytest.mark.parametrize(("name", "named"), [("iptables input", "iptables"), ("nftables policies", "table filter")])
+def test_a_blocked_port_is_reported_with_a_command_that_opens_it(spec, monkeypatch, name, named):
+    load(*FIREWALLS[name])
+    if name == "nftables policies":
+        run("sh", "-c", firewall.loopback_remedy().replace("sudo ", ""))
+    network.ensure(spec, OWNER)
+    node = str(network.NETNS / spec.namespace("node-1"))
+    with socket.create_server(("0.0.0.0", 5432)):
+        with monkeypatch.context() as patch:
+            patch.setattr(firewall, "_PROBE_SECONDS", 0.1)
+            assert firewall.denial(spec, node, 5433) is None, "nothing listens there"
+            cause, command = firewall.denial(spec, node, 5432)
+        assert f"{named}) blocks port 5432" in cause
+        run("sh", "-c", command.replace("sudo ", ""))
+        assert firewall.denial(spec, node, 5432) is None
+
+
+@pytest.mark.parametrize("iptables", [True, False], ids=["with iptables", "without"])
+def test_ipv6_neighbours_are_discovered_through_the_firewall(lan, spec, iptables):
+    load(*(("ip6tables-restore", POLICIES.format("ACCEPT")) if iptables else FIREWALLS["nftables policies"]))
+    spec.iptables = iptables
+    spec.config.dual = True
+    network.ensure(spec, OWNER)
+    assert connects(lan.namespace("host"), spec.namespace("node-1"), spec.node_address6("node-1"))
 
 
 def test_without_iptables_forwarding_is_enabled_only_for_the_cluster(lan, spec, monkeypatch):
@@ -174,7 +218,7 @@ def monitored(lan, tmp_path):
     with contextlib.ExitStack() as cleanup:
 
         def start(**fields):
-            spec = Spec(home.name, slot=7, **fields)
+            spec = Spec(home.name, slot=7, ports={"apiserver-0": API}, **fields)
             spec.save(home)
             cleanup.callback(network.remove, spec, str(home.path))
             network.ensure(spec, str(home.path))
@@ -249,11 +293,11 @@ def test_restoration_gives_up_on_a_table_that_cannot_be_changed(monitored, monke
     with owned_table("guard"):
         settle(task, rounds=5)
         assert len(log) == 2
-        assert 'table guard: iifname "mk8s7" accept' in str(network.reload_problem(spec))
+        assert 'table guard: for input, iifname "mk8s7" tcp dport {6443} accept' in str(network.reload_problem(spec))
 
 
 def test_a_table_that_cannot_be_changed_is_reported_with_the_rules_it_needs(spec):
-    with owned_table("guard"), pytest.raises(ClusterError, match=r'table guard: iifname "mk8s7" accept'):
+    with owned_table("guard"), pytest.raises(ClusterError, match=r'table guard: for input, iifname "mk8s7" tcp'):
         network.ensure(spec, OWNER)
 
 
@@ -267,7 +311,14 @@ def test_bridge_is_added_to_and_removed_from_firewallds_trusted_zone(spec, tmp_p
             network.ensure(spec, OWNER)
         assert network.remove(spec, OWNER) == []
     calls = (tmp_path / "calls").read_text().splitlines()
-    assert calls == ["--zone=trusted --change-interface=mk8s7", "--zone=trusted --remove-interface=mk8s7"]
+    source = 'family="ipv4" source address="10.71.0.0/16"'
+    assert [call.removeprefix("--zone=trusted ") for call in calls] == [
+        f'--add-rich-rule=rule priority="32766" {source} port port="6443" protocol="tcp" accept '
+        f'--add-rich-rule=rule priority="32767" {source} log prefix="mk8s7-denied:" level="debug" limit value="1/m" reject',
+        "--change-interface=mk8s7",
+        "--remove-interface=mk8s7",
+        "--list-rich-rules",
+    ]
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ def shell(command):
 def create(home, settings=None, **options):
     """Choose a new cluster's ranges as ``up`` does. Return its spec, and what was said."""
     output = io.StringIO()
-    spec = Spec(home.name, settings=settings or {})
+    spec = Spec(home.name, settings=settings or {}, ports={"apiserver-0": 6443})
     serviceranges.choose(spec, home, UpOptions(**options), Progress(output))
     allocation._allocate_subnet(spec, home, [], set(), UpOptions(**options), Progress(output))
     return spec, output.getvalue()
