@@ -20,8 +20,10 @@ NXDOMAIN = 3
 NOTIMP = 4
 REFUSED = 5
 
-#: Larger datagrams would be fragmented (DNS flag day 2020).
-MAX_DATAGRAM = 1232
+#: What we offer to resolvers: larger datagrams would be fragmented (DNS flag day 2020).
+_OFFERED_DATAGRAM = 1232
+#: The most that UDP carries. Below that, a client gets the size that it offers.
+_MAX_DATAGRAM = 65507
 _MIN_DATAGRAM = 512
 MAX_STREAM = 65535
 #: A query is one name and a few options.
@@ -79,7 +81,7 @@ class Query:
         self.kind = str(dnslib.QTYPE.get(self.question.qtype))
         self.options: Any = next((r for r in self.record.ar if r.rtype == dnslib.QTYPE.OPT), None)
         size = self.options.edns_len if self.options else _MIN_DATAGRAM
-        self.limit = min(max(size, _MIN_DATAGRAM), MAX_DATAGRAM)
+        self.limit = min(max(size, _MIN_DATAGRAM), _MAX_DATAGRAM)
 
 
 def is_query(data: bytes) -> bool:
@@ -103,15 +105,13 @@ def most_records(limit: int) -> int:
     return limit // _SMALLEST_RECORD
 
 
-def render(
-    query: Query, answer: LookupResult, authority: Record, limit: int, *, code: int = NOERROR, more: Any = ()
-) -> bytes:
+def render(query: Query, answer: LookupResult, authority: Record, limit: int, *, more: Any = ()) -> bytes:
     """Encode the response to a query, truncated to ``limit`` bytes with the TC flag set if needed.
 
-    ``authority`` is the zone's SOA record, included in errors and in responses without records. ``code`` is an error
-    code that overrides the lookup's, and ``more`` holds extra answer records; both come from an upstream resolver.
+    ``authority`` is the zone's SOA record, included in errors and in responses without records. ``more`` holds
+    extra answer records from an upstream resolver.
     """
-    code = code or (NOERROR if answer.exists else NXDOMAIN)
+    code = NOERROR if answer.exists else NXDOMAIN
     # Drop records that cannot fit before spending time on encoding them.
     max_records = most_records(limit)
     truncated = len(answer.records) > max_records
@@ -138,7 +138,7 @@ def _pack(query: Query, code: int, records: list[Any], soa: list[Any], additiona
     reply.auth = soa
     reply.ar = list(additional)
     if query.options:
-        reply.ar.append(dnslib.EDNS0(udp_len=MAX_DATAGRAM))
+        reply.ar.append(dnslib.EDNS0(udp_len=query.options.edns_len))
     return bytes(reply.pack())
 
 
@@ -172,19 +172,19 @@ _RDATA: dict[str, Any] = {
 
 
 def build_query(name: str, kind: int) -> bytes:
-    """Build a recursive query for ``name`` that advertises the largest UDP response size."""
+    """Build a recursive query for ``name``."""
     query = dnslib.DNSRecord(dnslib.DNSHeader(id=0, rd=1), q=dnslib.DNSQuestion(_label(name), kind))
-    query.add_ar(dnslib.EDNS0(udp_len=MAX_DATAGRAM))
+    query.add_ar(dnslib.EDNS0(udp_len=_OFFERED_DATAGRAM))
     return bytes(query.pack())
 
 
-def parse_answers(data: bytes) -> tuple[int, list[Any]]:
-    """Return a response's rcode and answer records; raise :class:`DNSError` if it is malformed."""
+def parse_answers(data: bytes) -> list[Any]:
+    """Return a response's answer records; raise :class:`DNSError` if it is malformed."""
     try:
         record = dnslib.DNSRecord.parse(data)
     except Exception:  # upstream responses are untrusted input
         raise DNSError(SERVFAIL) from None
-    return record.header.rcode, record.rr
+    return list(record.rr)
 
 
 def _skip_name(data: bytes, offset: int) -> int:

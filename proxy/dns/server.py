@@ -213,10 +213,11 @@ class DnsServer(asyncio.DatagramProtocol):
             answer = await self._forwarder.ask(upstream_query, stream=False)
             if message.is_truncated(answer):
                 answer = await self._forwarder.ask(upstream_query, stream=True)
-            code, records = message.parse_answers(answer)
+            # As with CoreDNS, the alias is no error even if its target does not exist.
+            records = message.parse_answers(answer)
         except DNSError as failure:
             return message.error(query.data, failure.code)
-        return message.render(query, lookup, self._zone.authority(), limit, code=code, more=records)
+        return message.render(query, lookup, self._zone.authority(), limit, more=records)
 
 
 def _shuffled(records: list[Record], most: int) -> list[Record]:

@@ -17,8 +17,8 @@ from minik8s.proxy.tracker import service_key
 SCHEMA_VERSION = "1.1.0"
 TTL = 30
 SCHEMA_TTL = 28800
-_MAX_ALIASES = 8
-_ADDRESS_TYPES = {"IPv4": "A", "IPv6": "AAAA"}
+_MAX_ALIASES = 11
+_ADDRESS_TYPES = {"IPv4": "A", "IPv6": "AAAA", "FQDN": "CNAME"}
 
 
 class Record(NamedTuple):
@@ -58,11 +58,17 @@ class Objects(Protocol[ObjectT]):
 class _Port(NamedTuple):
     name: str
     protocol: str
+    #: 0 if a hand-written EndpointSlice gives none.
     number: int
 
-    def matches(self, named_port: tuple[str, str] | None) -> bool:
-        """Return whether this is the port with a query's name and protocol; True if the query names none."""
-        return named_port is None or named_port == (self.name, self.protocol)
+    def matches(self, named_port: tuple[str, str]) -> bool:
+        """Return whether this is the port with a query's name and protocol; an empty one matches any."""
+        name, protocol = named_port
+        return name in ("", self.name) and protocol in ("", self.protocol)
+
+
+#: Stands for the ports of a Service or an EndpointSlice that has none.
+_NO_PORTS = (_Port("", "", 0),)
 
 
 class _Endpoint(NamedTuple):
@@ -98,14 +104,19 @@ def _service_keys(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
 def _hostname_keys(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
     """Return ``namespace/service/hostname`` for each of a slice's endpoints."""
     key = service_key(endpoint_slice)
-    return [
-        f"{key}/{_hostname(entry)}" for entry in endpoint_slice.get("endpoints") or () if key and entry["addresses"]
-    ]
+    return [f"{key}/{hostname}" for hostname, _ in _ready_endpoints(endpoint_slice)] if key else []
 
 
-def _named_addresses(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
-    """Return the addresses of a slice's endpoints that have a hostname; only those get PTR records."""
-    return [a for e in endpoint_slice.get("endpoints") or () if e.get("hostname") for a in e["addresses"][:1]]
+def _endpoint_addresses(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
+    return [address for _, address in _ready_endpoints(endpoint_slice)]
+
+
+def _ready_endpoints(endpoint_slice: v1.EndpointSlice) -> Iterator[tuple[str, str]]:
+    """Yield the hostname and address for each address of a slice's ready endpoints."""
+    for entry in endpoint_slice.get("endpoints") or ():
+        if (entry.get("conditions") or {}).get("ready") is not False:
+            for address in entry["addresses"]:
+                yield entry.get("hostname") or _label_of(address), address
 
 
 # --- the zone ---
@@ -135,10 +146,26 @@ class Zone:
         services.add_index(_BY_NAMESPACE, _namespace)
         slices.add_index(_BY_SERVICE, _service_keys)
         slices.add_index(_BY_HOSTNAME, _hostname_keys)
-        slices.add_index(_BY_ADDRESS, _named_addresses)
+        slices.add_index(_BY_ADDRESS, _endpoint_addresses)
 
     def find(self, name: str, kind: str) -> LookupResult | None:
         """Look up the records of a name and type; return None if the name is outside the zone."""
+        aliases: list[Record] = []
+        answer = self._find(name, kind)
+        while answer and answer.records and answer.records[0].kind == "CNAME" and kind != "CNAME":
+            alias = answer.records[0]
+            if kind not in ("A", "AAAA") or len(aliases) == _MAX_ALIASES:  # as CoreDNS, also for a loop
+                return LookupResult()
+            aliases.append(alias)
+            answer = self._find(alias.value, kind)
+        if not aliases:
+            return answer
+        if answer is None:
+            return LookupResult(aliases, elsewhere=aliases[-1].value)
+        return LookupResult(aliases + answer.records if answer.records else [])
+
+    def _find(self, name: str, kind: str) -> LookupResult | None:
+        """Like :meth:`find`, but return an alias for any type, without following it."""
         if name.endswith((".in-addr.arpa", ".ip6.arpa")):
             return self._reverse(name, kind)
         if name == self.domain:
@@ -152,7 +179,7 @@ class Zone:
                 records = [Record(name, "TXT", SCHEMA_VERSION, SCHEMA_TTL)]
             case ["ns", "dns"]:
                 records = [Record(name, "A", self._address)]
-            case ["dns"] | ["svc"] | ["pod"]:
+            case ["dns"] | ["svc"] | ["pod"] | [_, "pod"]:
                 records = []
             case [namespace, "svc"]:
                 return LookupResult(exists=bool(self._services.by_index(_BY_NAMESPACE, namespace)))
@@ -191,12 +218,9 @@ class Zone:
         spec = service["spec"]
         if spec.get("type") == "ExternalName":
             target = _external_name(spec)
-            return self._alias(name, kind, target) if target and not prefix else LookupResult(exists=False)
-        named_port = None
-        if len(prefix) == 2:
-            if not all(label.startswith("_") for label in prefix):
-                return LookupResult(exists=False)
-            named_port = (prefix[0][1:], prefix[1][1:])
+            is_alias = target and not prefix
+            return LookupResult([Record(name, "CNAME", target)]) if is_alias else LookupResult(exists=False)
+        named_port = (prefix[0].removeprefix("_"), prefix[1].removeprefix("_")) if len(prefix) == 2 else ("", "")
         base = ".".join(name.split(".")[len(prefix) :])
         hostname = prefix[0] if len(prefix) == 1 else ""
         if hostname or not _service_addresses(service):
@@ -210,37 +234,11 @@ class Zone:
         """
         index = (_BY_HOSTNAME, f"{key}/{hostname}") if hostname else (_BY_SERVICE, key)
         for endpoint_slice in self._slices.by_index(*index):
-            kind = _ADDRESS_TYPES.get(endpoint_slice["addressType"])
-            if kind is None:
-                continue
-            ports = tuple(_port(port) for port in endpoint_slice.get("ports") or () if port.get("port"))
-            for entry in endpoint_slice.get("endpoints") or ():
-                if hostname and _hostname(entry) != hostname:
-                    continue
-                if (entry.get("conditions") or {}).get("ready") is not False:
-                    address = entry["addresses"][0]
-                    yield _Endpoint(_hostname(entry), kind, address, ports)
-
-    def _alias(self, name: str, kind: str, target: str) -> LookupResult:
-        """Follow a CNAME chain while it stays in the zone; a loop yields no records."""
-        records = [Record(name, "CNAME", target)]
-        if kind == "CNAME":
-            return LookupResult(records)
-        while (next_target := self._alias_behind(target)) and len(records) < _MAX_ALIASES:
-            records.append(Record(target, "CNAME", next_target))
-            target = next_target
-        if next_target:
-            return LookupResult(records)
-        answer = self.find(target, kind)
-        if answer is None:
-            return LookupResult(records, elsewhere=target)
-        return LookupResult(records + answer.records, answer.additional, answer.exists)
-
-    def _alias_behind(self, name: str) -> str:
-        """Return the target of the ExternalName Service with this DNS name, or "" if there is none."""
-        service_name, _, namespace = name.removesuffix(f".svc.{self.domain}").partition(".")
-        service = self._services.get(f"{namespace}/{service_name}")
-        return _external_name(service["spec"]) if service and name.endswith(f".svc.{self.domain}") else ""
+            kind = _ADDRESS_TYPES[endpoint_slice["addressType"]]
+            ports = tuple(map(_port, endpoint_slice.get("ports") or ())) or _NO_PORTS
+            for label, address in _ready_endpoints(endpoint_slice):
+                if hostname in ("", label):
+                    yield _Endpoint(label, kind, address, ports)
 
     # --- reverse lookups
 
@@ -257,63 +255,66 @@ class Zone:
         return LookupResult(records if kind == "PTR" else [])
 
     def _endpoint_names(self, address: str) -> Iterator[str]:
-        """Yield ``hostname.service.namespace`` for each named endpoint that has this address."""
+        """Yield ``hostname.service.namespace`` for each ready endpoint that has this address."""
         for endpoint_slice in self._slices.by_index(_BY_ADDRESS, address):
             if not (key := service_key(endpoint_slice)):
                 continue
             namespace, _, service = key.partition("/")
-            for entry in endpoint_slice["endpoints"]:
-                if entry.get("hostname") and entry["addresses"][0] == address:
-                    yield f"{entry['hostname']}.{service}.{namespace}"
+            for hostname, other in _ready_endpoints(endpoint_slice):
+                if other == address:
+                    yield f"{hostname}.{service}.{namespace}"
 
 
-def _of_cluster_ips(
-    name: str, kind: str, base: str, service: v1.Service, named_port: tuple[str, str] | None
-) -> LookupResult:
+def _of_cluster_ips(name: str, kind: str, base: str, service: v1.Service, named_port: tuple[str, str]) -> LookupResult:
     """Return the records of a Service with a cluster IP. ``base`` is the Service's own DNS name."""
-    ports = [port for port in map(_port, service["spec"].get("ports") or ()) if port.matches(named_port)]
-    if named_port and not ports:
+    all_ports = tuple(map(_port, service["spec"].get("ports") or ())) or _NO_PORTS
+    ports = [port for port in all_ports if port.matches(named_port)]
+    if not ports:
         return LookupResult(exists=False)
     addresses = [Record(name, _kind_of(ip), ip) for ip in _service_addresses(service)]
     if kind != "SRV":
         return LookupResult([record for record in addresses if record.kind == kind])
-    records = _srv_records(name, [(base, port) for port in ports])
-    return LookupResult(records, [record._replace(name=base) for record in addresses])
+    return _srv_records(name, [(record._replace(name=base), port) for port in ports for record in addresses])
 
 
 def _of_endpoints(
-    name: str, kind: str, base: str, endpoints: list[_Endpoint], named_port: tuple[str, str] | None
+    name: str, kind: str, base: str, endpoints: list[_Endpoint], named_port: tuple[str, str]
 ) -> LookupResult:
     """Return the records of a headless Service, or of one endpoint. ``base`` is the Service's own DNS name."""
-    if named_port:
-        endpoints = [e for e in endpoints if any(port.matches(named_port) for port in e.ports)]
+    endpoints = [e for e in endpoints if any(port.matches(named_port) for port in e.ports)]
     if not endpoints:
         return LookupResult(exists=False)
+    if all(endpoint.kind == "CNAME" for endpoint in endpoints):  # a name can have one alias, and nothing beside it
+        return LookupResult([Record(name, "CNAME", min(e.address for e in endpoints).rstrip("."))])
+    endpoints = [endpoint for endpoint in endpoints if endpoint.kind != "CNAME"]
     if kind != "SRV":
         addresses = dict.fromkeys(endpoint.address for endpoint in endpoints if endpoint.kind == kind)
         return LookupResult([Record(name, kind, address) for address in addresses])
+    targets = [
+        (Record(f"{endpoint.hostname}.{base}", endpoint.kind, endpoint.address), port)
+        for endpoint in endpoints
+        for port in endpoint.ports
+        if port.matches(named_port)
+    ]
+    return _srv_records(name, targets)
 
-    targets = []
-    additional = []
-    for endpoint in endpoints:
-        target = f"{endpoint.hostname}.{base}"
-        targets += [(target, port) for port in endpoint.ports if port.matches(named_port)]
-        additional.append(Record(target, endpoint.kind, endpoint.address))
-    return LookupResult(_srv_records(name, targets), list(dict.fromkeys(additional)))
 
-
-def _srv_records(name: str, targets: list[tuple[str, _Port]]) -> list[Record]:
-    """Return an SRV record for each distinct target and port, with equal shares of a weight of 100."""
-    weight = max(1, 100 // max(1, len(targets)))
-    return [Record(name, "SRV", (0, weight, port.number, target)) for target, port in dict.fromkeys(targets)]
+def _srv_records(name: str, targets: list[tuple[Record, _Port]]) -> LookupResult:
+    """Return an SRV record for each distinct name and port among address records, which share a weight of 100."""
+    weight = max(1, 100 // len(targets))
+    numbered = [(address, port.number) for address, port in targets if port.number]
+    records = (Record(name, "SRV", (0, weight, number, address.name)) for address, number in numbered)
+    return LookupResult(list(dict.fromkeys(records)), list(dict.fromkeys(address for address, _ in numbered)))
 
 
 def _port(port: ReadOnlyObject) -> _Port:
-    return _Port(port.get("name") or "", (port.get("protocol") or "TCP").lower(), port["port"])
+    return _Port(port.get("name") or "", (port.get("protocol") or "TCP").lower(), port.get("port") or 0)
 
 
-def _hostname(entry: v1.Endpoint) -> str:
-    return entry.get("hostname") or entry["addresses"][0].replace(".", "-").replace(":", "-")
+def _label_of(address: str) -> str:
+    """Return the DNS label of an endpoint without a hostname. A label cannot end in a dash."""
+    label = address.replace(".", "-").replace(":", "-")
+    return f"{label}0" if address.endswith(":") else label
 
 
 def _external_name(spec: v1.ServiceSpec) -> str:

@@ -43,6 +43,9 @@ OBJECTS = [
     headless("web", ports=[port("http", 80)]),
     headless("starting", ports=[port("http", 80)]),
     headless("portless"),
+    headless("several"),
+    headless("named"),
+    service("dangling", type="ExternalName", externalName="none.default.svc.cluster.local"),
     service("shopping", type="ExternalName", externalName="hello.shop.svc.cluster.local"),
     service("twice", type="ExternalName", externalName="shopping.default.svc.cluster.local."),
     service("outside", type="ExternalName", externalName="www.example.com"),
@@ -58,6 +61,9 @@ SLICES = [
     endpoint_slice("web", [endpoint("fd00::2", "web-0")], [port("http", 8080)], "IPv6"),
     endpoint_slice("starting", [endpoint("10.244.0.9", "starting-0", ready=False)], [port("http", 8080)]),
     endpoint_slice("portless", [endpoint("10.244.0.8", "db-0")], []),
+    endpoint_slice("several", [{"addresses": ["10.244.2.1", "10.244.2.2"]}], [{"name": "any", "protocol": "TCP"}]),
+    endpoint_slice("several", [endpoint("fd00::")], [], "IPv6"),
+    endpoint_slice("named", [endpoint("db.example.com")], [], "FQDN"),
 ]
 
 

@@ -165,7 +165,8 @@ async def test_large_responses_are_truncated_over_udp_and_complete_over_tcp(serv
     (whole,) = await served.ask_by_stream(name)
     assert (plain.header.tc, larger.header.tc, whole.header.tc) == (1, 1, 0)
     assert 20 < len(plain.rr) < len(larger.rr) < len(whole.rr) == 1000
-    assert len(plain.pack()) <= 512 < len(larger.pack()) <= 1232
+    assert len(plain.pack()) <= 512
+    assert 4000 < len(larger.pack()) <= 4096  # the size that the client offers
     assert values(plain) != values(await served.ask(name))  # the load is spread
 
 
@@ -251,4 +252,4 @@ def test_arbitrary_bytes_do_not_crash_the_dns_server(data: bytes, headed: bool) 
         found = zone().find(query.name, query.kind)
         answer = message.render(query, found, zone().authority(), query.limit) if found else data
     assert answer[:2] == data[:2]
-    assert len(answer) <= max(len(data), message.MAX_DATAGRAM)
+    assert len(answer) <= max(len(data), 1232)

@@ -36,6 +36,8 @@ def said(found: Zone, name: str, kind: str) -> str:
         ("_stats._udp.hello.default.svc", "SRV", "0 100 9 hello.default.svc.cluster.local"),
         ("_stats._tcp.hello.default.svc", "SRV", NXDOMAIN),
         ("_http._tcp.hello.default.svc", "A", "10.96.1.1"),
+        ("http.tcp.hello.default.svc", "SRV", "0 100 80 hello.default.svc.cluster.local"),
+        ("dual.default.svc", "SRV", "0 50 80 dual.default.svc.cluster.local"),
         ("a._http._tcp.hello.default.svc", "SRV", NXDOMAIN),
         # headless ones: ready endpoints, by their hostname or address
         ("web.default.svc", "A", "10.244.0.2, 10.244.1.2"),
@@ -58,7 +60,19 @@ def said(found: Zone, name: str, kind: str) -> str:
         ("twice.default.svc", "A", "shopping.default.svc.cluster.local, hello.shop.svc.cluster.local, 10.96.1.2"),
         ("outside.default.svc", "A", "www.example.com, ..."),
         ("by-address.default.svc", "A", NXDOMAIN),
-        ("round.default.svc", "A", ", ".join(["round.default.svc.cluster.local"] * 8)),
+        ("round.default.svc", "A", NODATA),
+        ("dangling.default.svc", "A", NODATA),
+        ("shopping.default.svc", "AAAA", NODATA),
+        ("shopping.default.svc", "SRV", NODATA),
+        ("outside.default.svc", "TXT", NODATA),
+        # hand-written slices
+        ("several.default.svc", "A", "10.244.2.1, 10.244.2.2"),
+        ("10-244-2-2.several.default.svc", "A", "10.244.2.2"),
+        ("fd00--0.several.default.svc", "AAAA", "fd00::"),
+        ("_any._tcp.several.default.svc", "A", "10.244.2.1, 10.244.2.2"),
+        ("_any._tcp.several.default.svc", "SRV", NODATA),
+        ("named.default.svc", "A", "db.example.com, ..."),
+        ("named.default.svc", "CNAME", "db.example.com"),
         # pods
         ("10-244-0-2.default.pod", "A", "10.244.0.2"),
         ("10-244-0-2.default.pod", "AAAA", NODATA),
@@ -71,6 +85,7 @@ def said(found: Zone, name: str, kind: str) -> str:
         ("default.svc", "A", NODATA),
         ("none.svc", "A", NXDOMAIN),
         ("svc", "A", NODATA),
+        ("default.pod", "A", NODATA),
         ("hello", "A", NXDOMAIN),
     ],
 )
@@ -84,7 +99,9 @@ def test_records_follow_the_kubernetes_dns_specification(name: str, kind: str, e
         ("1.1.96.10.in-addr.arpa", "hello.default.svc.cluster.local"),
         ("2.0.244.10.in-addr.arpa", "web-0.web.default.svc.cluster.local"),
         ("3.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa", "dual.default.svc.cluster.local"),
-        ("2.1.244.10.in-addr.arpa", "elsewhere"),  # has no hostname
+        ("2.1.244.10.in-addr.arpa", "10-244-1-2.web.default.svc.cluster.local"),  # has no hostname
+        ("3.1.244.10.in-addr.arpa", "elsewhere"),  # is not ready
+        ("2.2.244.10.in-addr.arpa", "10-244-2-2.several.default.svc.cluster.local"),
         ("1.2.0.192.in-addr.arpa", "elsewhere"),
         ("96.10.in-addr.arpa", "elsewhere"),
         ("x.ip6.arpa", "elsewhere"),
