@@ -1,6 +1,7 @@
 """Sets of ports or IP addresses as sorted ranges. Cost depends on the number of ranges, not on their size."""
 
 import socket
+from bisect import bisect_right
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network, summarize_address_range
 
@@ -68,3 +69,9 @@ def networks(ranges: Iterable[Range], family: int = 4) -> list[str]:
         else:
             cidrs += map(str, summarize_address_range(IPv4Address(first), IPv4Address(last)))
     return cidrs
+
+
+def contains(ranges: tuple[Range, ...], number: int) -> bool:
+    """Return whether a number is in one of the :func:`merged` ranges."""
+    index = bisect_right(ranges, number, key=lambda each: each[0])
+    return index > 0 and number <= ranges[index - 1][1]

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector, from_label_selector
-from minik8s.proxy.policies.addresses import Range, block, everywhere, merged
+from minik8s.proxy.policies.addresses import Range, block, contains, everywhere, merged
 
 INGRESS = "Ingress"
 EGRESS = "Egress"
@@ -28,7 +28,7 @@ Allowed = dict[Ports, tuple[Range, ...]]
 _Permission = tuple[Ports, tuple[Range, ...]]
 
 
-#: ``((name, protocol), number)``, sorted.
+#: ``((name, protocol), number)``, sorted. Several containers may use one name.
 NamedPorts = tuple[tuple[tuple[str, str], int], ...]
 
 
@@ -56,12 +56,12 @@ class Pod(NamedTuple):
             return None
         sidecars = (c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always")
         named = {
-            (port["name"], port.get("protocol", "TCP").lower()): port["containerPort"]
+            ((port["name"], port.get("protocol", "TCP").lower()), port["containerPort"])
             for container in (*spec["containers"], *sidecars)
             for port in container.get("ports") or ()
             if port.get("name")
         }
-        ports = tuple(sorted(named.items()))
+        ports = tuple(sorted(named))
         return cls(meta["namespace"], meta["name"], meta.get("labels") or {}, spec.get("nodeName", ""), str(ip), ports)
 
     @property
@@ -152,25 +152,30 @@ class _Rule:
         for protocol, ranges in self._numbers.items():
             yield (protocol, ranges), self._addresses
 
-    def ingress(self, ports: Mapping[tuple[str, str], int]) -> Iterable[_Permission]:
+    def ingress(self, ports: NamedPorts) -> Iterable[_Permission]:
         """Yield what this ingress rule allows, resolving named ports against the target pod's ``ports``."""
         yield from self._by_number()
         for allowed in self._resolve_names(ports):
             yield allowed, self._addresses
 
     def egress(self) -> Iterable[_Permission]:
-        """Return what this egress rule allows. Named ports resolve per destination pod, never for an ipBlock."""
+        """Return what this egress rule allows. Named ports resolve per destination pod, also in an ipBlock."""
         destinations: dict[Ports, list[Range]] = defaultdict(list)
         if self.names:
-            for pod in self._peer_pods:
-                for allowed in self._resolve_names(dict(pod.ports)):
+            for pod in self._destination_pods():
+                for allowed in self._resolve_names(pod.ports):
                     destinations[allowed].append(pod.range)
         return [*self._by_number(), *((allowed, tuple(ranges)) for allowed, ranges in destinations.items())]
 
-    def _resolve_names(self, ports: Mapping[tuple[str, str], int]) -> Iterable[Ports]:
-        """Yield those of the rule's named ports that a pod has."""
-        for name, protocol in self.names:
-            if (number := ports.get((name, protocol))) is not None:
+    def _destination_pods(self) -> list[Pod]:
+        if not any(peer.get("ipBlock") for peer in self._peers):
+            return self._peer_pods
+        return [pod for pod in self._pods.all() if pod.ports and contains(self._addresses, pod.range[0])]
+
+    def _resolve_names(self, ports: NamedPorts) -> Iterable[Ports]:
+        """Yield each of a pod's ports that has one of the rule's names."""
+        for (name, protocol), number in ports:
+            if (name, protocol) in self.names:
                 yield protocol, ((number, number),)
 
 
@@ -190,7 +195,7 @@ class _Policy:
         """Return the ingress allowed to a pod with these named ports. Policies without named ports share one result."""
         key = ports if any(rule.names for rule in self._ingress) else ()
         if key not in self._ingress_by_ports:
-            self._ingress_by_ports[key] = union(part for rule in self._ingress for part in rule.ingress(dict(key)))
+            self._ingress_by_ports[key] = union(part for rule in self._ingress for part in rule.ingress(key))
         return self._ingress_by_ports[key]
 
     @cached_property
@@ -263,7 +268,7 @@ def allowed_ports(
     for obj in policies:
         policy = _Policy(obj, peers)
         if EGRESS in policy.types:
-            ports = [kind for kind, ranges in policy.egress.items() if any(a <= address <= b for a, b in ranges)]
+            ports = [kind for kind, ranges in policy.egress.items() if contains(ranges, address)]
             selector = from_label_selector(obj["spec"].get("podSelector") or {})
             by_namespace[obj["metadata"]["namespace"]].append((selector, ports))
     allowed = []

@@ -111,12 +111,14 @@ def has_port(rule: Object, connection: Connection) -> bool:
     """Return whether a rule covers the connection's port and protocol."""
     target = connection.target.pod
     declared = podspec.ports(target) if target else []
-    named = {p.get("name"): p["containerPort"] for p in declared if p.get("protocol", "TCP") == connection.protocol}
+    called = (connection.protocol, connection.port)
+    names = {p.get("name") for p in declared if (p.get("protocol", "TCP"), p["containerPort"]) == called}
     for entry in rule.get("ports") or ():
         if entry.get("protocol", "TCP") == connection.protocol:
             port = entry.get("port")
-            first = named.get(port, -1) if isinstance(port, str) else port
-            if first is None or first <= connection.port <= (entry.get("endPort") or first):
+            if port is None or port in names:
+                return True
+            if isinstance(port, int) and port <= connection.port <= (entry.get("endPort") or port):
                 return True
     return not rule.get("ports")
 

@@ -62,7 +62,14 @@ def test_ingress_policy_allows_exactly_the_expected_sources(rule: dict[str, Any]
         ({"to": [{"ipBlock": {"cidr": "0.0.0.0/0", "except": ["10.244.0.0/16"]}}]}, ""),
         ({"ports": [{"port": "serve-80"}]}, "xb xc ya yb yc za zb"),
         ({"to": [{"namespaceSelector": {}}], "ports": [{"port": "serve-81"}]}, "zc"),
-        ({"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}], "ports": [{"port": "serve-80"}]}, ""),
+        ({"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}], "ports": [{"port": "serve-80"}]}, "xb xc ya yb yc za zb"),
+        (
+            {
+                "to": [{"ipBlock": {"cidr": "10.244.1.0/24", "except": ["10.244.1.2/32"]}}],
+                "ports": [{"port": "serve-80"}],
+            },
+            "ya yc",
+        ),
     ],
 )
 def test_egress_policy_allows_exactly_the_expected_destinations(rule: dict[str, Any], targets: str) -> None:
@@ -137,3 +144,11 @@ def test_pods_without_an_ip_or_on_another_node_get_no_rules() -> None:
 def test_ip_claimed_by_two_pods_gets_no_rules() -> None:
     again = pod("x", "new", ADDRESSES["x/a"])
     assert set(judged(policy({}), pods=[PODS[0], PODS[1], again])) == {ADDRESSES["x/b"]}
+
+
+def test_a_name_that_several_containers_use_allows_all_its_ports() -> None:
+    containers = [{"ports": [{"name": "http", "containerPort": number}]} for number in (8080, 9100)]
+    pods = [pod("x", "a", "10.244.0.1", containers=containers), pod("x", "b", "10.244.0.2")]
+    rules = [{"ports": [{"port": "http"}]}]
+    found = judged(policy({"ingress": rules, "egress": rules}), pods=pods)
+    assert [port for port in (7000, 8080, 9100) if passes(found, "10.244.0.2", "10.244.0.1", port)] == [8080, 9100]
