@@ -7,7 +7,7 @@ import time
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
 #: For a machine that has only its loopback interface.
-_OFFLINE_ADDRESS = "127.64.0.1"
+OFFLINE_ADDRESS = "127.64.0.1"
 
 
 def machine_address() -> str:
@@ -22,7 +22,7 @@ def _machine_address(second: int) -> str:
     """Ask the kernel once in each ``second``."""
     with Rtnetlink() as netlink:
         addresses = [address.ip for _, address in netlink.addresses()]
-    return next((str(ip) for ip in addresses if not ip.is_loopback), _OFFLINE_ADDRESS)
+    return next((str(ip) for ip in addresses if not ip.is_loopback), OFFLINE_ADDRESS)
 
 
 @functools.lru_cache(maxsize=256)

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 
 from minik8s.componentbase.linux.conntrack import Conntrack
 from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
-from minik8s.proxy.published._destinations import machine_address, may_reach
+from minik8s.proxy.published._destinations import OFFLINE_ADDRESS, machine_address, may_reach
 from minik8s.proxy.published._handover import Handover
 from minik8s.proxy.published._packets import IP_PKTINFO, PKTINFO, IcmpSender, sent_from
 from minik8s.proxy.published._poller import Poller
@@ -165,6 +165,9 @@ class UdpEgress:
     def _forward_reply(self, mapping: _Mapping, events: int) -> None:
         try:
             data, sender = mapping.sock.recvfrom(_MAX_DATAGRAM)
+            # On loopback, a server that listens on all addresses replies from 127.0.0.1, whichever was called.
+            if mapping.machine == OFFLINE_ADDRESS and sender[0] == "127.0.0.1":
+                sender = (OFFLINE_ADDRESS, sender[1])
             if flow := mapping.flows.get(sender):
                 mapping.unanswered -= sender[1] == _DNS_PORT
                 client, relay = flow

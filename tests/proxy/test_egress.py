@@ -309,6 +309,12 @@ def test_only_the_control_plane_reaches_the_machines_loopback(udp):
     assert sender == FIRST
 
 
+def test_a_server_on_all_addresses_replies_on_a_machine_that_has_only_loopback(udp):
+    ip(MACHINE, f"addr del {FIRST}/32 dev lo", f"addr del {SECOND}/32 dev lo")
+    sender, _ = exchange(udp(NODE), udp(MACHINE, "", 8126), destination=(ROOTLESS_HOST_ADDRESS, 8126))
+    assert sender == _destinations.OFFLINE_ADDRESS
+
+
 def test_a_flow_to_the_machine_follows_a_change_of_its_address(udp):
     client = udp(NODE)
     server = udp(MACHINE, "", 8125)
