@@ -94,6 +94,17 @@ class Call(Vertex):
         is_asked = self.is_to_machine and self.address.port and self.protocol != "UDP"
         return machine.listeners(self.facts, self.address.port) if is_asked else None
 
+    @property
+    def reachable_listeners(self) -> list[Socket]:
+        return [each for each in self.machine_listeners or () if not each.is_loopback]
+
+    @property
+    def firewall_denial(self) -> tuple[str, str] | None:
+        """The cause and the remedy, if the machine's firewall keeps it from a server that listens there."""
+        if self.uses_cluster_dns and self.reachable_listeners and self.address.port:
+            return machine.firewall_denial(self.facts, self.address.port)
+        return None
+
     @cached_property
     def suggestion(self) -> Object | None:
         """The Service that a name which does not resolve was probably meant for."""
@@ -148,7 +159,7 @@ class Call(Vertex):
             yield Hop("dns", None, "ok", f"{self.host} is the machine that runs the cluster")
             if self.machine_listeners is None:
                 yield Hop("socket", None, "unchecked", "whether a server there listens on all addresses")
-            elif reachable := [each for each in self.machine_listeners if not each.is_loopback]:
-                yield Hop("socket", None, "ok", f"this machine listens on {_wording.some(reachable, 8)}")
+            elif self.reachable_listeners and not self.firewall_denial:
+                yield Hop("socket", None, "ok", f"this machine listens on {_wording.some(self.reachable_listeners, 8)}")
         elif self.is_certain and not (self.is_local or self.service or self.holders or self.is_dangling):
             yield Hop("dns", None, "unchecked", f"whether {self.host}, outside the cluster, resolves and answers")

@@ -4,7 +4,7 @@ import re
 from ipaddress import ip_address, ip_network
 
 from minik8s.apimachinery import meta
-from minik8s.diagnosis._facts import logs, machine, names, network, podspec, policies
+from minik8s.diagnosis._facts import logs, names, network, podspec, policies
 from minik8s.diagnosis._facts.calls import Call, dns_denial
 from minik8s.diagnosis._facts.containers import Container
 from minik8s.diagnosis._facts.network import Alias, Backends
@@ -172,9 +172,8 @@ def machine_not_listening(it: Call) -> Seen:
 @risky
 def machine_firewall(it: Call) -> Seen:
     """A pod calls a server on the user's machine, and the machine's firewall blocks the port."""
-    is_listening = it.uses_cluster_dns and any(not each.is_loopback for each in it.machine_listeners or ())
-    if is_listening and it.address.port and (denial := machine.firewall_denial(it.facts, it.address.port)):
-        report, command = denial
+    if it.firewall_denial:
+        report, command = it.firewall_denial
         yield seen(firm_if(it.is_certain), report=report, command=command)
 
 

@@ -73,7 +73,7 @@ def reaches(namespace: str, address: str) -> bool:
 @contextlib.contextmanager
 def cluster(**fields: object) -> Iterator[str]:
     """Set up a cluster's network, and yield its node's namespace."""
-    spec = Spec(f"edge{os.getpid()}", **fields)
+    spec = Spec(f"edge{os.getpid()}", ports={"apiserver-0": 6443}, **fields)
     try:
         network.ensure(spec, OWNER)
         yield spec.namespace("node-1")
