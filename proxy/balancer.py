@@ -2,22 +2,54 @@
 
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Protocol
 
+from minik8s.apimachinery import sourceranges
 from minik8s.proxy.endpoint import Endpoint
 
 _MAX_CLIENTS = 4096
 
+#: Client IP -> the address of its endpoint, and when that affinity expires. Least recently used first.
+Affinities = OrderedDict[str, tuple[str, float]]
+
+
+class Chooser(Protocol):
+    """Tells a relay where to send a new connection."""
+
+    def choices(self, client_ip: str) -> list[Endpoint]:
+        """Return the endpoints in the order to try them. Without any, the client is refused."""
+
+    def used(self, client_ip: str, endpoint: Endpoint) -> None:
+        """Record that the client connected to this endpoint."""
+
+
+@dataclass(frozen=True, slots=True)
+class Restricted:
+    """Refuses the clients outside ``source_ranges``, if there are any, and leaves the others to ``chooser``."""
+
+    chooser: Chooser
+    source_ranges: tuple[str, ...]
+
+    def choices(self, client_ip: str) -> list[Endpoint]:
+        return self.chooser.choices(client_ip) if sourceranges.admit(self.source_ranges, client_ip) else []
+
+    def used(self, client_ip: str, endpoint: Endpoint) -> None:
+        self.chooser.used(client_ip, endpoint)
+
 
 class Balancer:
-    """Round robin over the endpoints of one Service port. ``clock`` gives seconds."""
+    """Round robin over the endpoints of one Service port. ``clock`` gives seconds.
 
-    def __init__(self, clock: Callable[[], float]) -> None:
+    Balancers that share ``affinities`` send a client to the same endpoint, if they both have it.
+    """
+
+    def __init__(self, clock: Callable[[], float], affinities: Affinities | None = None) -> None:
         self._clock = clock
         self._endpoints: list[Endpoint] = []
         self._next = 0
         self._affinity_seconds = 0
-        #: Client IP -> the address of its endpoint, and when that affinity expires. Least recently used first.
-        self._clients: OrderedDict[str, tuple[str, float]] = OrderedDict()
+        self._clients = Affinities() if affinities is None else affinities
 
     def update(self, endpoints: Sequence[Endpoint], affinity_seconds: int) -> None:
         """Replace the endpoints. An ``affinity_seconds`` of 0 turns session affinity off."""
@@ -25,9 +57,6 @@ class Balancer:
         self._affinity_seconds = affinity_seconds
         if not affinity_seconds:
             self._clients.clear()
-
-    def __len__(self) -> int:
-        return len(self._endpoints)
 
     def choices(self, client_ip: str) -> list[Endpoint]:
         """Return all endpoints in the order to try them: the chosen one first, then the fallbacks."""

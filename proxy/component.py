@@ -132,7 +132,9 @@ def _track_changes(
     return ready
 
 
-def _follow_node(factory: InformerFactory, node_name: str, syncer: BaseProxier[Any], settings: Settings) -> None:
+def _follow_node(
+    factory: InformerFactory, node_name: str, syncer: BaseProxier[Any] | UserspaceProxy, settings: Settings
+) -> None:
     """Watch this node's Node object and pass its zone and InternalIP to the proxier."""
 
     def changed(node: v1.Node) -> None:
@@ -194,6 +196,7 @@ async def _make_proxier(options: Options, factory: InformerFactory, tracker: Cha
     proxier = UserspaceProxy(
         tracker, node_port_addresses=addresses or ("0.0.0.0",), loopback_endpoints=not has_own_network
     )
+    _follow_node(factory, node, proxier, Settings(cluster_cidr=by_family(options.cluster_cidr).get(4, "")))
     log.info(
         "forwarding in userspace: NodePorts on %s; %s",
         ", ".join(addresses) or "all addresses",

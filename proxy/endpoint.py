@@ -60,17 +60,14 @@ def slice_endpoints(endpoint_slice: v1.EndpointSlice, node_name: str, family: in
 
 def _endpoint(entry: v1.Endpoint, ip: str, port: int, node_name: str) -> Endpoint:
     conditions = entry.get("conditions") or {}
-    # An unset ``ready`` counts as true; an unset ``serving`` follows ``ready``.
-    ready = conditions.get("ready") is not False
-    serving = conditions["serving"] if isinstance(conditions.get("serving"), bool) else ready
     zone_hints = (entry.get("hints") or {}).get("forZones") or ()
     hinted_nodes = [hint["name"] for hint in (entry.get("hints") or {}).get("forNodes") or ()]
     return Endpoint(
         ip=ip,
         port=port,
         local=bool(entry.get("nodeName")) and entry["nodeName"] == node_name,
-        ready=ready,
-        serving=serving,
+        ready=conditions.get("ready") is not False,
+        serving=conditions.get("serving") is not False,
         terminating=bool(conditions.get("terminating")),
         zones=frozenset(hint["name"] for hint in zone_hints),
         node_hinted=bool(hinted_nodes),
@@ -80,14 +77,21 @@ def _endpoint(entry: v1.Endpoint, ip: str, port: int, node_name: str) -> Endpoin
 
 
 def merged(parts: Iterable[Sequence[Endpoint]]) -> list[Endpoint]:
-    """Merge endpoint lists into one, sorted and unique by address. If slices overlap, the ready entry wins."""
+    """Merge endpoint lists into one, sorted and unique by address.
+
+    A new pod may have the address of a terminating one, so an entry that is not terminating wins, and then a ready one.
+    """
     best: dict[str, Endpoint] = {}
     for part in parts:
         for endpoint in part:
             previous = best.get(endpoint.address)
-            if previous is None or (endpoint.ready and not previous.ready):
+            if previous is None or _precedence(endpoint) > _precedence(previous):
                 best[endpoint.address] = endpoint
     return sorted(best.values(), key=lambda e: (_packed_ip(e.ip), e.port))
+
+
+def _precedence(endpoint: Endpoint) -> tuple[bool, bool, bool]:
+    return not endpoint.terminating, endpoint.ready, endpoint.serving
 
 
 def _packed_ip(ip: str) -> bytes:

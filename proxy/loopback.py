@@ -6,7 +6,7 @@ from ipaddress import ip_interface
 from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
 INTERFACE = "lo"
-_INDEX = 1  # in every network namespace
+INDEX = 1  # in every network namespace
 
 
 async def claim(ip: str) -> bool:
@@ -14,14 +14,14 @@ async def claim(ip: str) -> bool:
     which case the caller should not remove it later. Raises OSError.
     """
     with Rtnetlink() as netlink:
-        return netlink.add_address(_INDEX, ip_interface(ip))
+        return netlink.add_address(INDEX, ip_interface(ip))
 
 
 async def release(ip: str) -> None:
     """Remove the address, if it is there. Raises OSError."""
     try:
         with Rtnetlink() as netlink:
-            netlink.delete_address(_INDEX, ip_interface(ip))
+            netlink.delete_address(INDEX, ip_interface(ip))
     except OSError as error:
         if error.errno != errno.EADDRNOTAVAIL:
             raise

@@ -7,7 +7,7 @@ from typing import Any
 
 from minik8s.componentbase.net.relay import Connection, join, reset
 from minik8s.componentbase.world import World, current_world
-from minik8s.proxy.balancer import Balancer
+from minik8s.proxy.balancer import Chooser
 
 log = logging.getLogger(__name__)
 
@@ -25,7 +25,7 @@ class TcpRelay:
     removal.
     """
 
-    def __init__(self, balancer: Balancer, world: World | None = None) -> None:
+    def __init__(self, balancer: Chooser, world: World | None = None) -> None:
         self._balancer = balancer
         self._world = world or current_world()
         self._server: asyncio.Server | None = None
@@ -83,7 +83,7 @@ class UdpRelay(asyncio.DatagramProtocol):
     back.
     """
 
-    def __init__(self, balancer: Balancer, world: World | None = None) -> None:
+    def __init__(self, balancer: Chooser, world: World | None = None) -> None:
         self._balancer = balancer
         self._world = world or current_world()
         self._transport: asyncio.DatagramTransport | None = None

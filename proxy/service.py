@@ -1,13 +1,12 @@
 """Extracts one :class:`ServicePort` per port from a Service. Upstream: ``pkg/proxy/serviceport.go``."""
 
-import ipaddress
 import logging
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from minik8s.apimachinery import v1
+from minik8s.apimachinery import sourceranges, v1
 from minik8s.apimachinery.addresses import address
 
 log = logging.getLogger(__name__)
@@ -110,12 +109,13 @@ def _of_family(texts: Iterable[str], family: int) -> tuple[str, ...]:
 def _shared_fields(service: v1.Service, family: int) -> dict[str, Any]:
     """Return the fields of :class:`ServicePort` that all ports of a Service share, apart from the cluster IP."""
     spec = service["spec"]
-    external_local = spec.get("type") in _WITH_NODE_PORTS and spec.get("externalTrafficPolicy") == "Local"
+    is_external = spec.get("type") in _WITH_NODE_PORTS or bool(spec.get("externalIPs"))
+    external_local = is_external and spec.get("externalTrafficPolicy") == "Local"
     is_load_balancer = spec.get("type") == "LoadBalancer"
     return {
         "external_ips": _of_family(spec.get("externalIPs") or (), family),
         "load_balancer_ips": _load_balancer_ips(service, family) if is_load_balancer else (),
-        "source_ranges": _source_ranges(spec.get("loadBalancerSourceRanges") or (), family) if is_load_balancer else (),
+        "source_ranges": tuple(map(str, sourceranges.of_family(service, family))) if is_load_balancer else (),
         "affinity_seconds": _affinity_seconds(spec),
         "internal_local": spec.get("internalTrafficPolicy") == "Local",
         "external_local": external_local,
@@ -126,19 +126,6 @@ def _shared_fields(service: v1.Service, family: int) -> dict[str, Any]:
 def _load_balancer_ips(service: v1.Service, family: int) -> tuple[str, ...]:
     ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
     return tuple(str(ip) for i in ingress if i.get("ipMode", "VIP") == "VIP" and (ip := address(i.get("ip"), family)))
-
-
-def _source_ranges(texts: Iterable[str], family: int) -> tuple[str, ...]:
-    ranges = []
-    for text in texts:
-        try:
-            network = ipaddress.ip_network(text.strip(), strict=False)
-        except ValueError:
-            log.warning("loadBalancerSourceRanges: %r is not a valid CIDR, ignored", text)
-            continue
-        if network.version == family:
-            ranges.append(str(network))
-    return tuple(ranges)
 
 
 def _affinity_seconds(spec: v1.ServiceSpec) -> int:

@@ -1,22 +1,27 @@
 """The userspace proxy mode, for use without iptables privileges: listens on Service addresses and relays traffic.
 
-NodePorts are bound on the host's addresses. ClusterIPs and load-balancer IPs must first be added to the loopback
-interface, which only the network namespace's owner can do. Otherwise Services are reachable only through NodePorts.
+NodePorts are bound on the host's addresses. A Service's other addresses must first be added to the loopback interface,
+which only the network namespace's owner can do. Otherwise Services are reachable only through NodePorts.
 """
 
 import asyncio
 import logging
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from ipaddress import ip_address, ip_network
 
+from minik8s.apimachinery import sourceranges
 from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.proxy import loopback
-from minik8s.proxy.balancer import Balancer
+from minik8s.proxy.balancer import Affinities, Balancer
 from minik8s.proxy.endpoint import Endpoint, categorize
 from minik8s.proxy.relay import TcpRelay, UdpRelay
+from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 from minik8s.proxy.tracker import ChangeTracker, PortId
 
@@ -25,16 +30,65 @@ log = logging.getLogger(__name__)
 Listener = tuple[str, int]  # (address, port)
 
 
+class _Access(Enum):
+    """The kind of address at which a connection arrives."""
+
+    CLUSTER_IP = auto()
+    EXTERNAL = auto()
+    LOAD_BALANCER = auto()
+
+
 @dataclass(slots=True)
 class _Forward:
     """The listeners of one Service port, and a balancer for each traffic policy."""
 
     service: str
-    protocol: str
-    internal: Balancer
-    external: Balancer
-    relays: dict[Listener, TcpRelay | UdpRelay]
-    addresses: set[str]
+    port: ServicePort
+    settings: Settings
+    cluster: Balancer
+    local: Balancer
+    relays: dict[Listener, TcpRelay | UdpRelay] = field(default_factory=dict)
+    accesses: dict[Listener, _Access] = field(default_factory=dict)
+    addresses: set[str] = field(default_factory=set)
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    """Chooses the endpoint for a connection to one listener, at ``ip``, as the rules of the other modes do."""
+
+    forward: _Forward
+    ip: str
+    access: _Access
+
+    def choices(self, client_ip: str) -> list[Endpoint]:
+        """Return one endpoint at most: the kernel does not try another if that one refuses."""
+        port = self.forward.port
+        settings = self.forward.settings
+        # The node calls an address of its own from that address.
+        source = settings.node_ip if client_ip == self.ip and settings.node_ip else client_ip
+        if self.access is _Access.LOAD_BALANCER and not sourceranges.admit(port.source_ranges, source):
+            return []
+        is_local = port.internal_local
+        if self.access is not _Access.CLUSTER_IP:
+            is_local = port.external_local and not _is_insider(source, settings)
+        return (self.forward.local if is_local else self.forward.cluster).choices(client_ip)[:1]
+
+    def used(self, client_ip: str, endpoint: Endpoint) -> None:
+        self.forward.cluster.used(client_ip, endpoint)
+
+
+def _is_insider(client_ip: str, settings: Settings) -> bool:
+    """Return whether a client is a pod or the node itself, to which ``externalTrafficPolicy`` does not apply."""
+    client = ip_address(client_ip)
+    is_pod = bool(settings.cluster_cidr) and client in ip_network(settings.cluster_cidr)
+    return is_pod or client.is_loopback or client_ip == settings.node_ip
+
+
+def _is_on_link(ip: str) -> bool:
+    """Return whether an address is the node's or a neighbour's. Claiming it would cut the node off from its owner."""
+    with Rtnetlink() as netlink:
+        networks = [address.network for index, address in netlink.addresses() if index != loopback.INDEX]
+    return any(ip_address(ip) in network for network in networks)
 
 
 class UserspaceProxy:
@@ -61,7 +115,8 @@ class UserspaceProxy:
         self._claim_counts: dict[str, int] = {}
         self._triggered = asyncio.Event()
         self._causes = tracehooks.Causes()
-        self._is_first_sync = True
+        self._settings = Settings()
+        self._needs_full_sync = True
         self._failed: dict[PortId, set[Listener]] = {}
         self.synced = False
 
@@ -74,6 +129,13 @@ class UserspaceProxy:
     def trigger(self) -> None:
         self._causes.add()
         self._triggered.set()
+
+    def set_settings(self, settings: Settings) -> None:
+        """Take the node's zone and address, and the pods' network."""
+        if settings != self._settings:
+            self._settings = settings
+            self._needs_full_sync = True
+            self.trigger()
 
     def unhealthy(self) -> str | None:
         return None
@@ -93,9 +155,9 @@ class UserspaceProxy:
     async def sync(self) -> None:
         """Update the listeners and endpoints of the Services that have changed."""
         changed = self._tracker.take_changes()
-        if self._is_first_sync:
+        if self._needs_full_sync:
             changed |= self._tracker.services()
-            self._is_first_sync = False
+            self._needs_full_sync = False
         for key in sorted(changed):
             ports = {(port.name, port.protocol): port for port in self._tracker.ports(key)}
             for port_id, forward in list(self._forwards.items()):
@@ -113,50 +175,57 @@ class UserspaceProxy:
         forward = self._forwards.get(port_id)
         if forward is None:
             clock = current_world().monotonic
-            forward = _Forward(key, port.protocol, Balancer(clock), Balancer(clock), relays={}, addresses=set())
+            affinities = Affinities()
+            forward = _Forward(key, port, self._settings, Balancer(clock, affinities), Balancer(clock, affinities))
             self._forwards[port_id] = forward
-        self._balance(forward, port, self._tracker.endpoints(key, port))
+        forward.port = port
+        forward.settings = self._settings
+        self._balance(forward, self._tracker.endpoints(key, port))
         wanted = self._listeners(port)
-        for listener in [old for old in forward.relays if old not in wanted]:
-            await self._stop(forward, listener)
-        for listener, external in wanted.items():
+        for listener, access in list(forward.accesses.items()):
+            if wanted.get(listener) is not access:
+                await self._stop(forward, listener)
+        for listener, access in wanted.items():
             if listener not in forward.relays and listener not in self._failed.get(port_id, ()):
-                await self._listen(port_id, port, forward, listener, external=external)
+                await self._listen(port_id, forward, listener, access)
 
-    def _balance(self, forward: _Forward, port: ServicePort, endpoints: list[Endpoint]) -> None:
-        """Give a port's balancers their endpoints, and close UDP flows to those that are gone."""
+    def _balance(self, forward: _Forward, endpoints: list[Endpoint]) -> None:
+        """Give a port's balancers their endpoints, and close UDP flows to those that no longer serve."""
         if not self._loopback_endpoints:
             endpoints = [endpoint for endpoint in endpoints if not endpoint.ip.startswith("127.")]
-        usable = categorize(endpoints, port)
-        internal = usable.local if port.internal_local else usable.cluster
-        external = usable.local if port.external_local else usable.cluster
-        forward.internal.update(internal, port.affinity_seconds)
-        forward.external.update(external, port.affinity_seconds)
-        reachable = {e.address for e in usable.reachable}
+        usable = categorize(endpoints, forward.port, self._settings.zone)
+        forward.cluster.update(usable.cluster, forward.port.affinity_seconds)
+        forward.local.update(usable.local, forward.port.affinity_seconds)
+        serving = {endpoint.address for endpoint in endpoints if endpoint.serving}
         for relay in forward.relays.values():
             if isinstance(relay, UdpRelay):
-                relay.drop_flows_to_others(reachable)
+                relay.drop_flows_to_others(serving)
 
-    def _listeners(self, port: ServicePort) -> dict[Listener, bool]:
-        """Map each address that a port listens on to whether its traffic is external."""
-        wanted: dict[Listener, bool] = {}
-        if self._claim:
-            wanted[port.cluster_ip, port.port] = False
+    def _listeners(self, port: ServicePort) -> dict[Listener, _Access]:
+        wanted = {(ip, port.port): _Access.EXTERNAL for ip in port.external_ips}
         if port.node_port:
-            wanted |= {(address, port.node_port): True for address in self._node_port_addresses}
-        # The local cloud provider assigns loopback addresses here, which any user may bind.
-        wanted |= {(ip, port.port): True for ip in port.load_balancer_ips if self._claim or ip.startswith("127.")}
+            wanted |= {(address, port.node_port): _Access.EXTERNAL for address in self._node_port_addresses}
+        for ip in port.load_balancer_ips:
+            # The local cloud provider assigns loopback addresses here, which any user may bind.
+            if self._claim or ip.startswith("127."):
+                wanted[ip, port.port] = _Access.LOAD_BALANCER
+        if self._claim:
+            wanted[port.cluster_ip, port.port] = _Access.CLUSTER_IP
         return wanted
 
-    async def _listen(
-        self, port_id: PortId, port: ServicePort, forward: _Forward, listener: Listener, *, external: bool
-    ) -> None:
-        balancer = forward.external if external else forward.internal
-        relay = TcpRelay(balancer) if port.protocol == "tcp" else UdpRelay(balancer)
+    def _needs_claim(self, port: ServicePort, ip: str) -> bool:
+        if ip == port.cluster_ip:
+            return True
+        is_virtual = ip in (*port.external_ips, *port.load_balancer_ips) and not ip.startswith("127.")
+        return self._claim and is_virtual and not _is_on_link(ip)
+
+    async def _listen(self, port_id: PortId, forward: _Forward, listener: Listener, access: _Access) -> None:
+        port = forward.port
         ip, number = listener
+        entry = _Entry(forward, ip, access)
+        relay = TcpRelay(entry) if port.protocol == "tcp" else UdpRelay(entry)
         address = f"{ip}:{number}/{port.protocol}"
-        is_virtual = ip in (port.cluster_ip, *port.load_balancer_ips) and not ip.startswith("127.")
-        needs_claim = is_virtual or not external
+        needs_claim = self._needs_claim(port, ip)
         try:
             if needs_claim:
                 await self._claim_address(ip)
@@ -169,8 +238,9 @@ class UserspaceProxy:
             log.warning("%s: cannot listen on %s: %s", port.name, address, error)
             return
         forward.relays[listener] = relay
+        forward.accesses[listener] = access
         forward.addresses.add(address)
-        log.info("%s: %s is forwarded to its endpoints (%d now)", port.name, address, len(balancer))
+        log.info("%s: %s is forwarded to its endpoints", port.name, address)
 
     async def _remove(self, port_id: PortId) -> None:
         forward = self._forwards.pop(port_id)
@@ -181,6 +251,7 @@ class UserspaceProxy:
 
     async def _stop(self, forward: _Forward, listener: Listener) -> None:
         relay = forward.relays.pop(listener)
+        del forward.accesses[listener]
         await relay.stop()
         await self._release_address(listener[0])
 

@@ -9,9 +9,9 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Iterable, Iterator
-from typing import Protocol, runtime_checkable
+from typing import NamedTuple, Protocol, runtime_checkable
 
-from minik8s.apimachinery import v1
+from minik8s.apimachinery import sourceranges, v1
 from minik8s.apimachinery.addresses import address
 from minik8s.componentbase import wait
 from minik8s.componentbase.net.hostaddress import is_loopback_balancer
@@ -22,8 +22,16 @@ log = logging.getLogger(__name__)
 
 _RETRY_SECONDS = 10.0
 
-#: The cluster IP for each load balancer's address.
-Balancers = dict[str, str]
+
+class Balancer(NamedTuple):
+    """Where a load balancer's address leads, and from which addresses; from all if there are no ranges."""
+
+    cluster_ip: str
+    source_ranges: tuple[sourceranges.Network, ...] = ()
+
+
+#: By the load balancer's address.
+Balancers = dict[str, Balancer]
 
 
 @runtime_checkable
@@ -47,7 +55,7 @@ def loopback_balancers(services: Iterable[v1.Service]) -> Balancers:
         for ingress in ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ():
             ip = address(ingress.get("ip"), 4)
             if cluster_ip and ip and is_loopback_balancer(str(ip)):
-                balancers[str(ip)] = str(cluster_ip)
+                balancers[str(ip)] = Balancer(str(cluster_ip), sourceranges.of_family(service, 4))
     return balancers
 
 
@@ -109,9 +117,13 @@ class LoopbackBalancers:
         from minik8s.kubelet._balancers import rules
 
         with self._retried(f"sandbox {sandbox[:12]}"):
-            if (await self._runtime.pod_sandbox_status(sandbox)).ips:
+            if ips := (await self._runtime.pod_sandbox_status(sandbox)).ips:
+                targets = {
+                    ip: cluster_ip if any(sourceranges.admit(ranges, own) for own in ips) else ""
+                    for ip, (cluster_ip, ranges) in self._balancers.items()
+                }
                 async with self._runtime.sandbox_network(sandbox) as namespace:
-                    rules.write_in_pod(namespace, self._balancers, is_new=is_new)
+                    rules.write_in_pod(namespace, targets, is_new=is_new)
 
     @contextlib.contextmanager
     def _retried(self, subject: str) -> Iterator[None]:

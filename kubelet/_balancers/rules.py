@@ -10,7 +10,7 @@ the pod's loopback to its neighbours.
 import asyncio
 import contextlib
 import socket
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network
 
 from minik8s.componentbase.linux import nftables as nft
@@ -21,6 +21,7 @@ from minik8s.kubelet.network import sysctl
 from minik8s.kubelet.network.namespaces import entered
 
 _CHAIN = nft.Chain("mk8s-load-balancers", "output", nft.OUTPUT, nft.DSTNAT, "nat")
+_FILTER_CHAIN = nft.Chain(_CHAIN.table, "source-ranges", nft.OUTPUT)
 _LOOPBACK_INDEX = 1  # in every network namespace
 _POOL_PREFIX = 24
 _ANY_PORT = 9
@@ -28,18 +29,22 @@ _ANY_PORT = 9
 _SYSCTLS = {"net/netfilter/nf_conntrack_tcp_timeout_close_wait": "3600"}
 
 
-def write_in_node(balancers: Mapping[str, str]) -> None:
+def write_in_node(balancers: Iterable[str]) -> None:
     """Serve the ``hostNetwork`` pods, whose packets the proxy's own rules translate. Raises OSError."""
     _choose_source(balancers)
 
 
 def write_in_pod(namespace: str, balancers: Mapping[str, str], *, is_new: bool) -> None:
-    """Translate each load balancer's address to its cluster IP in a pod's network namespace. Raises OSError."""
+    """Translate each load balancer's address to its cluster IP in a pod's network namespace. Raises OSError.
+
+    Packets to an address whose cluster IP is empty are dropped: that load balancer does not admit the pod.
+    """
     with _nftables(namespace) as netlink, entered(namespace):
         if balancers:
             _choose_source(balancers)
-            rules = [nft.daddr(ip) + nft.dnat(cluster_ip) for ip, cluster_ip in sorted(balancers.items())]
-            netlink.replace_table({_CHAIN: rules})
+            translations = [nft.daddr(ip) + nft.dnat(target) for ip, target in sorted(balancers.items()) if target]
+            drops = [nft.daddr(ip) + nft.DROP for ip, target in sorted(balancers.items()) if not target]
+            netlink.replace_table({_CHAIN: translations} | ({_FILTER_CHAIN: drops} if drops else {}))
             sysctl.put(_SYSCTLS)
         elif _CHAIN in netlink.chains():
             netlink.delete_table(_CHAIN.table)
@@ -58,7 +63,7 @@ def _nftables(namespace: str) -> Iterator[nft.Nftables]:
         asyncio.get_running_loop().run_in_executor(None, netlink.close)
 
 
-def _choose_source(balancers: Mapping[str, str]) -> None:
+def _choose_source(balancers: Iterable[str]) -> None:
     """Give connections to the load balancers the source address of the default route."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         # It sends nothing. A cluster IP would not do: the userspace proxy makes it a local address, for a while.

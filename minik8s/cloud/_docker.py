@@ -19,7 +19,7 @@ import docker
 from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
-from minik8s.cloud.provider import CloudError, Instance
+from minik8s.cloud.provider import CloudError, Instance, Unservable, require_loopback_client
 from minik8s.kubeclient.informer import key_of
 
 log = logging.getLogger(__name__)
@@ -88,13 +88,7 @@ class DockerCloud:
         self._api.close()
 
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
-        key = key_of(service)
-        try:
-            ports = _node_ports(service)
-        except CloudError:
-            await self.delete_balancer(key)
-            raise
-        await self.ensure_relay(key, ports, internal_ips(nodes))
+        await self.ensure_relay(key_of(service), _node_ports(service), internal_ips(nodes))
         return [{"ip": _HOST, "ipMode": "Proxy"}]
 
     async def ensure_relay(self, key: str, ports: Ports, backends: Iterable[str]) -> None:
@@ -194,20 +188,18 @@ def _backends_archive(addresses: list[str]) -> bytes:
 
 
 def _node_ports(service: Object) -> Ports:
-    """Map each ``(protocol, port)`` of a Service to its node port. Raises :class:`CloudError` if we cannot serve it."""
+    """Map each ``(protocol, port)`` of a Service to its node port. Raises :class:`Unservable` if we cannot serve it."""
     spec = service["spec"]
     if spec.get("loadBalancerIP", _HOST) not in ("", _HOST):
-        raise CloudError(f"load balancers are published on {_HOST} only: remove spec.loadBalancerIP")
-    ranges = [ipaddress.ip_network(text.strip(), strict=False) for text in spec.get("loadBalancerSourceRanges") or ()]
-    if ranges and not any(ipaddress.ip_address(_HOST) in network for network in ranges):
-        raise CloudError(f"all clients come from {_HOST}, which is not in spec.loadBalancerSourceRanges")
+        raise Unservable(f"load balancers are published on {_HOST} only: remove spec.loadBalancerIP")
+    require_loopback_client(service)
     node_ports = {}
     for port in spec.get("ports") or ():
         protocol = (port.get("protocol") or "TCP").lower()
         if protocol not in ("tcp", "udp"):
-            raise CloudError(f"port {port['port']} is {protocol.upper()}: only TCP and UDP can be published")
+            raise Unservable(f"port {port['port']} is {protocol.upper()}: only TCP and UDP can be published")
         if not port.get("nodePort"):
-            raise CloudError(f"port {port['port']} has no nodePort: set spec.allocateLoadBalancerNodePorts to true")
+            raise Unservable(f"port {port['port']} has no nodePort: set spec.allocateLoadBalancerNodePorts to true")
         node_ports[protocol, port["port"]] = port["nodePort"]
     return node_ports
 

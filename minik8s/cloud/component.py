@@ -35,7 +35,13 @@ async def run(options: Options, world: World = MACHINE) -> int:
 async def _provider(options: Options) -> AsyncIterator[Provider]:
     if options.cloud_provider == "local":
         own_addresses = options.node_ip or options.bind_address
-        yield LocalCloud(options.load_balancer_pool, options.node_network, own_addresses, options.instances)
+        yield LocalCloud(
+            options.load_balancer_pool,
+            options.node_network,
+            own_addresses,
+            options.instances,
+            proxies_read_annotation=options.proxies_read_annotation,
+        )
         return
     from minik8s.cloud._docker import DockerCloud  # needs the docker package
 

@@ -4,11 +4,34 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from minik8s.apimachinery import sourceranges
 from minik8s.apimachinery.meta import Object
+
+_LOOPBACK_CLIENT = "127.0.0.1"
 
 
 class CloudError(Exception):
     """A provider operation failed and will be retried. The message is shown to the user."""
+
+
+class Unservable(CloudError):
+    """The Service asks for what its load balancer cannot do. It is pending, and loses an address that it had."""
+
+
+def require_loopback_client(service: Object) -> None:
+    """Raise :class:`Unservable` if the source ranges exclude the client of a load balancer on the machine's loopback."""
+    ranges = sourceranges.of_family(service, 4)
+    if not (sourceranges.serves_family(service, 4) and sourceranges.admit(ranges, _LOOPBACK_CLIENT)):
+        raise Unservable(
+            f"this load balancer is on the machine's loopback, so its clients come from {_LOOPBACK_CLIENT}, which is "
+            f"not in its source ranges: add {_LOOPBACK_CLIENT}/32 to {source_ranges_field(service)}"
+        )
+
+
+def source_ranges_field(service: Object) -> str:
+    """Name the place in which a Service has its source ranges."""
+    has_field = service["spec"].get("loadBalancerSourceRanges")
+    return "spec.loadBalancerSourceRanges" if has_field else f"the annotation {sourceranges.ANNOTATION}"
 
 
 @dataclass(frozen=True)
@@ -25,7 +48,8 @@ class Provider(Protocol):
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
         """Create or update the Service's load balancer with ``nodes`` as backends. Must be idempotent.
 
-        Returns the entries for ``status.loadBalancer.ingress``. Raises :class:`CloudError`.
+        Returns the entries for ``status.loadBalancer.ingress``. Raises :class:`CloudError`, or
+        :class:`Unservable`, after which the caller deletes the load balancer.
         """
 
     async def delete_balancer(self, key: str) -> None:

@@ -10,11 +10,11 @@ import logging
 from collections import Counter
 from typing import Any
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, sourceranges
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud import _ownership
 from minik8s.cloud._machineports import MachinePorts
-from minik8s.cloud.provider import CloudError, Provider
+from minik8s.cloud.provider import CloudError, Provider, Unservable
 from minik8s.kubeclient import ApiError, Client, Controller, EventRecorder, InformerFactory, TransportError
 from minik8s.kubeclient.informer import key_of
 
@@ -178,8 +178,13 @@ class ServiceController:
         self._backends[key] = names
         try:
             ingress = await self._provider.ensure_balancer(service, nodes)
-        except CloudError:
+        except CloudError as error:
             self._backends[key] = frozenset()
+            if isinstance(error, Unservable):
+                await self._provider.delete_balancer(key)
+                if _ingress_entries(service):
+                    await self._set_ingress(service, [])
+                    self._removals[key] -= 1  # this one is not another controller's
             raise
         ingress = [*ingress, *({"ip": address} for address in self._machine_addresses(key, service, nodes))]
         if [entry.get("ip") for entry in ingress] != [entry.get("ip") for entry in _ingress_entries(service)]:
@@ -191,7 +196,7 @@ class ServiceController:
 
     def _machine_addresses(self, key: str, service: Object, nodes: list[Object]) -> list[str]:
         """Return the machines' addresses at which the Service is to answer. Record an event if it cannot."""
-        if self._machine_ports is None:
+        if self._machine_ports is None or not sourceranges.serves_family(service, 4):
             return []
         rivals = [other for other in self._services.list() if wants_balancer(other)]
         obstacle = self._machine_ports.obstacle(service, rivals)

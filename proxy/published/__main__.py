@@ -26,7 +26,7 @@ from minik8s.componentbase.host import system
 from minik8s.componentbase.net.listeners import handed_over
 from minik8s.componentbase.options import Logging, Serving
 from minik8s.componentbase.world import enter
-from minik8s.proxy.balancer import Balancer
+from minik8s.proxy.balancer import Balancer, Restricted
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published._connections import Connections
 from minik8s.proxy.published._handover import Handover
@@ -97,13 +97,18 @@ class _Running(Protocol):
 
 
 def _relay(
-    protocol: str, targets: Iterable[tuple[str, int]], backends_file: str = "", connections: Connections | None = None
+    protocol: str,
+    targets: Iterable[tuple[str, int]],
+    backends_file: str = "",
+    connections: Connections | None = None,
+    source_ranges: tuple[str, ...] = (),
 ) -> TcpRelay | UdpRelay:
     balancer = _FromFile(backends_file) if backends_file else _InOrder(time.monotonic)
     balancer.update([Endpoint(*t, local=True, ready=True, serving=True, terminating=False) for t in targets], 0)
+    chooser = Restricted(balancer, source_ranges)
     if protocol == "udp":
-        return UdpRelay(balancer)
-    return SplicingRelay(balancer, connections) if connections else TcpRelay(balancer)
+        return UdpRelay(chooser)
+    return SplicingRelay(chooser, connections) if connections else TcpRelay(chooser)
 
 
 async def run(options: Options) -> None:
@@ -154,8 +159,9 @@ async def _serve(options: Options, connections: Connections | None) -> None:
 async def _follow_services(options: Options, connections: Connections | None) -> None:
     from minik8s.proxy.published import nodeports
 
-    def to_node_port(protocol: str, port: int) -> TcpRelay | UdpRelay:
-        return _relay(protocol, [(ip, port) for ip in options.nodes.split("|")], connections=connections)
+    def to_node_port(protocol: str, target: nodeports.Target) -> TcpRelay | UdpRelay:
+        nodes = [(ip, target.node_port) for ip in options.nodes.split("|")]
+        return _relay(protocol, nodes, connections=connections, source_ranges=target.source_ranges)
 
     await nodeports.publish(options.kubeconfig, to_node_port)
 

@@ -10,7 +10,7 @@ import socket
 from dataclasses import dataclass
 
 from minik8s.componentbase import wait
-from minik8s.proxy.balancer import Balancer
+from minik8s.proxy.balancer import Chooser
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published._connections import Connections, prepare, was_connected
 from minik8s.proxy.published._listener import Listener
@@ -42,7 +42,7 @@ class _Dial:
 class SplicingRelay(TcpRelay):
     """A faster :class:`TcpRelay` for Linux. Its connections go into ``connections``, or else end when it stops."""
 
-    def __init__(self, balancer: Balancer, connections: Connections | None = None) -> None:
+    def __init__(self, balancer: Chooser, connections: Connections | None = None) -> None:
         super().__init__(balancer)
         self._shared = connections
         self._listener: Listener | None = None

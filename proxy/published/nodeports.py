@@ -5,6 +5,7 @@ import contextlib
 import logging
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from minik8s.apimachinery import v1
 from minik8s.componentbase.process import first_failure
@@ -19,21 +20,30 @@ log = logging.getLogger(__name__)
 _RETRY_SECONDS = 2.0
 
 Listener = tuple[str, str, int]  # protocol, address, port
-#: Creates a relay to a node port, given the protocol and the port.
-Lead = Callable[[str, int], TcpRelay | UdpRelay]
 
 
-def listeners(services: Sequence[v1.Service]) -> dict[Listener, int]:
+class Target(NamedTuple):
+    """The node port to which a listener forwards, and the clients that it admits; all if there are no ranges."""
+
+    node_port: int
+    source_ranges: tuple[str, ...] = ()
+
+
+#: Creates a relay for a protocol.
+Lead = Callable[[str, Target], TcpRelay | UdpRelay]
+
+
+def listeners(services: Sequence[v1.Service]) -> dict[Listener, Target]:
     """Map each host address to listen on to the NodePort that it forwards to."""
-    node_ports: dict[Listener, int] = {}
+    node_ports: dict[Listener, Target] = {}
     for service in services:
         for port in service_ports(service):
             if not port.node_port or port.protocol == "sctp":
                 continue
-            node_ports[port.protocol, "127.0.0.1", port.node_port] = port.node_port
+            node_ports[port.protocol, "127.0.0.1", port.node_port] = Target(port.node_port)
             for ip in port.load_balancer_ips:
                 if ip.startswith("127."):
-                    node_ports[port.protocol, ip, port.port] = port.node_port
+                    node_ports[port.protocol, ip, port.port] = Target(port.node_port, port.source_ranges)
     return node_ports
 
 
@@ -63,7 +73,7 @@ def _sctp_node_ports(service: v1.Service | None) -> set[int]:
 
 async def _follow(services: Informer[v1.Service], changed: asyncio.Event, make_relay: Lead) -> None:
     """Start and stop relays after each change of the Services. A listener that failed to open is retried."""
-    relays: dict[Listener, tuple[int, TcpRelay | UdpRelay | None]] = {}
+    relays: dict[Listener, tuple[Target, TcpRelay | UdpRelay | None]] = {}
     try:
         while True:
             has_failures = any(relay is None for _, relay in relays.values())
@@ -72,15 +82,15 @@ async def _follow(services: Informer[v1.Service], changed: asyncio.Event, make_r
                     await changed.wait()
             changed.clear()
             wanted = listeners(services.list())
-            for listener, (node_port, relay) in list(relays.items()):
-                if wanted.get(listener) != node_port:
+            for listener, (target, relay) in list(relays.items()):
+                if wanted.get(listener) != target:
                     del relays[listener]
                     if relay:
                         await relay.stop()
-            for listener, node_port in wanted.items():
+            for listener, target in wanted.items():
                 is_retry = listener in relays
                 if not is_retry or relays[listener][1] is None:
-                    relays[listener] = (node_port, await _open(listener, make_relay(listener[0], node_port), is_retry))
+                    relays[listener] = (target, await _open(listener, make_relay(listener[0], target), is_retry))
     finally:
         await asyncio.gather(*(relay.stop() for _, relay in relays.values() if relay))
 

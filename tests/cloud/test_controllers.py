@@ -12,7 +12,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cloud._ownership import trim
 from minik8s.cloud.local import LocalCloud
 from minik8s.cloud.nodes import UNINITIALIZED, CloudNodeController
-from minik8s.cloud.provider import CloudError, Instance
+from minik8s.cloud.provider import CloudError, Instance, require_loopback_client
 from minik8s.cloud.services import FINALIZER, ServiceController
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 from tests.apiserver.harness import ApiServer
@@ -35,6 +35,7 @@ class Cloud:
         meta = service["metadata"]
         if service["spec"].get("loadBalancerIP") == "192.0.2.99":
             raise CloudError("192.0.2.99 is not ours")
+        require_loopback_client(service)
         self.balancers[f"{meta['namespace']}/{meta['name']}"] = sorted(node["metadata"]["name"] for node in nodes)
         return [{"ip": "192.0.2.1"}]
 
@@ -130,6 +131,24 @@ async def test_service_has_an_address_only_while_it_is_a_load_balancer(cloud: Cl
         return events.get("Type") == "LoadBalancer -> ClusterIP" and reasons <= set(events)
 
     await eventually_async(told, "upstream's events", ignoring=NOT_YET)
+
+
+async def test_service_is_pending_for_as_long_as_it_cannot_be_served(cloud: Cloud, admin: Client) -> None:
+    services = admin.resource("v1", "services")
+    await make_service(admin, "ranged")
+    for network in ("127.0.0.0/8", "203.0.113.0/24") * 4:  # more often than another controller may remove an address
+        await services.patch("ranged", {"spec": {"loadBalancerSourceRanges": [network]}}, "default")
+
+        async def follows(is_served: bool = network == "127.0.0.0/8") -> bool:
+            has_address = "ingress" in (await services.get("ranged", "default"))["status"]["loadBalancer"]
+            return has_address == ("default/ranged" in cloud.balancers) == is_served
+
+        await eventually_async(follows, f"the address follows {network}")
+
+    async def told() -> bool:
+        return "add 127.0.0.1/32" in (await events_of(admin, "ranged"))["SyncLoadBalancerFailed"]
+
+    await eventually_async(told, "an event says why", ignoring=NOT_YET)
 
 
 async def test_deleting_a_service_deletes_its_load_balancer(cloud: Cloud, admin: Client) -> None:

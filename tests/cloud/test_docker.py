@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cloud.provider import CloudError
+from minik8s.cloud.provider import Unservable
 from tests.cloud.fake_engine import FakeEngine, cloud, nodes, service
 
 
@@ -39,15 +39,13 @@ async def test_restarted_provider_keeps_containers_and_does_not_reuse_their_addr
     ("spec", "message"),
     [
         ({"loadBalancerIP": "192.0.2.1"}, "remove spec.loadBalancerIP"),
-        ({"loadBalancerSourceRanges": ["192.0.2.0/24", "::/0"]}, "not in spec.loadBalancerSourceRanges"),
+        ({"loadBalancerSourceRanges": ["192.0.2.0/24", "::/0"]}, "add 127.0.0.1/32 to spec.loadBalancerSourceRanges"),
         ({"ports": [{"port": 9, "protocol": "SCTP", "nodePort": 30009}]}, "only TCP and UDP"),
         ({"ports": [{"port": 9}]}, "allocateLoadBalancerNodePorts"),
     ],
 )
-async def test_service_changed_to_what_cannot_be_served_loses_its_load_balancer(spec, message):
+async def test_service_that_cannot_be_served_is_refused(spec, message):
     engine = FakeEngine()
-    provider = cloud(engine)
-    await provider.ensure_balancer(service(), nodes("10.98.0.31"))
-    with pytest.raises(CloudError, match=message):
-        await provider.ensure_balancer(service(**spec), nodes("10.98.0.31"))
+    with pytest.raises(Unservable, match=message):
+        await cloud(engine).ensure_balancer(service(**spec), nodes("10.98.0.31"))
     assert engine.configs == {}

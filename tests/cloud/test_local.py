@@ -5,13 +5,15 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
+from minik8s.apimachinery import sourceranges
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud import local
 from minik8s.cloud.local import LocalCloud
-from minik8s.cloud.provider import CloudError
+from minik8s.cloud.provider import CloudError, Unservable
 from minik8s.componentbase.linux import netns
 
 
@@ -102,3 +104,32 @@ async def test_service_with_client_affinity_stays_with_one_node(monkeypatch: pyt
     for hosts in ((12, 13), (11, 12, 13), (11, 13), ()):
         await cloud.ensure_balancer(service(sessionAffinity="ClientIP"), [node(f"10.64.0.{host}") for host in hosts])
     assert routed == [["10.64.0.12"], ["10.64.0.11"], []]
+
+
+def annotated(ranges: str) -> Object:
+    made = service(port=8080)
+    made["metadata"]["annotations"] = {sourceranges.ANNOTATION: ranges}
+    return made
+
+
+async def test_a_load_balancer_on_loopback_needs_source_ranges_that_include_it() -> None:
+    cloud = LocalCloud("127.143.1.0/24")
+    for excluding in (service(port=8080, loadBalancerSourceRanges=["203.0.113.0/24"]), annotated("::/0")):
+        with pytest.raises(Unservable, match=r"add 127\.0\.0\.1/32 to"):
+            await cloud.ensure_balancer(excluding, [])
+    assert await cloud.ensure_balancer(annotated("203.0.113.0/24, 127.0.0.0/8"), []) == [{"ip": "127.143.1.1"}]
+
+
+async def test_a_family_without_a_source_range_gets_no_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    cloud = LocalCloud("10.64.1.0/24,fd00:1::/64", "10.64.0.0/24,fd00:2::/64")
+    monkeypatch.setattr(cloud, "_routes", AsyncMock())
+    dual = service(ipFamilies=["IPv6", "IPv4"], loadBalancerSourceRanges=["203.0.113.0/24"])
+    assert await cloud.ensure_balancer(dual, []) == [{"ip": "10.64.1.1"}]
+    with pytest.raises(Unservable, match="is IPv4, and admits no such client"):
+        await cloud.ensure_balancer(service(loadBalancerSourceRanges=["2001:db8::/32"]), [])
+
+
+async def test_the_annotation_is_refused_if_the_proxies_would_ignore_it() -> None:
+    cloud = LocalCloud("10.64.1.0/24", "10.64.0.0/24", proxies_read_annotation=False)
+    with pytest.raises(Unservable, match=r"use spec\.loadBalancerSourceRanges"):
+        await cloud.ensure_balancer(annotated("203.0.113.0/24"), [])

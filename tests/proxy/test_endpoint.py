@@ -67,3 +67,14 @@ def test_zone_hints_apply_only_if_all_endpoints_have_them_and_one_matches() -> N
     assert ips(categorize([here, there], CLUSTER, "z3").cluster) == ["a", "b"]
     assert ips(categorize([here, endpoint("c")], CLUSTER, "z1").cluster) == ["a", "c"]
     assert ips(categorize([here, there], CLUSTER).cluster) == ["a", "b"]
+
+
+def test_a_terminating_endpoint_without_a_serving_condition_serves() -> None:
+    entry = {"addresses": ["10.0.0.1"], "conditions": {"ready": False, "terminating": True}}
+    found = slice_endpoints(endpoint_slice("web", {"": 80}, [entry]), "node")
+    assert ips(categorize(found["", "tcp"], CLUSTER).cluster) == ["10.0.0.1"]
+
+
+def test_a_new_pod_wins_over_a_terminating_one_that_had_its_address() -> None:
+    new, old = endpoint("10.0.0.2", ready=False), endpoint("10.0.0.2", leaving=True)
+    assert merged([[old], [new]]) == merged([[new], [old]]) == [new]

@@ -6,8 +6,9 @@ from typing import Any
 from unittest.mock import Mock
 
 from minik8s.componentbase.net.relay import discard
+from minik8s.proxy.published import __main__ as published
 from minik8s.proxy.published import nodeports
-from minik8s.proxy.published.nodeports import listeners
+from minik8s.proxy.published.nodeports import Target, listeners
 from minik8s.proxy.relay import TcpRelay
 from tests.ports import free_port
 from tests.waiting import connected, eventually_async
@@ -21,11 +22,24 @@ def service(kind: str, ports: list[dict[str, Any]], **status: Any) -> dict[str, 
 def test_node_ports_are_published_on_loopback_and_load_balancers_on_their_ips() -> None:
     ports = [{"port": 8080, "nodePort": 30080, "protocol": "TCP"}, {"port": 53, "nodePort": 30053, "protocol": "UDP"}]
     node_port = service("NodePort", ports)
-    assert listeners([node_port]) == {("tcp", "127.0.0.1", 30080): 30080, ("udp", "127.0.0.1", 30053): 30053}
+    assert listeners([node_port]) == {
+        ("tcp", "127.0.0.1", 30080): Target(30080),
+        ("udp", "127.0.0.1", 30053): Target(30053),
+    }
     balancer = service(
         "LoadBalancer", ports[:1], loadBalancer={"ingress": [{"ip": "127.143.1.1"}, {"ip": "192.0.2.1"}]}
     )
-    assert listeners([balancer]) == {("tcp", "127.0.0.1", 30080): 30080, ("tcp", "127.143.1.1", 8080): 30080}
+    balancer["spec"]["loadBalancerSourceRanges"] = ["127.0.0.1/32"]
+    assert listeners([balancer]) == {
+        ("tcp", "127.0.0.1", 30080): Target(30080),
+        ("tcp", "127.143.1.1", 8080): Target(30080, ("127.0.0.1/32",)),
+    }
+
+
+def test_a_relay_has_no_target_for_a_client_outside_its_source_ranges() -> None:
+    relay = published._relay("tcp", [("10.64.0.11", 30080)], source_ranges=("127.0.0.1/32",))
+    assert relay._balancer.choices("127.0.0.1")
+    assert not relay._balancer.choices("127.0.0.2")
 
 
 def test_other_service_ports_are_not_published() -> None:

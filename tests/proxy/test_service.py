@@ -65,3 +65,19 @@ def test_session_affinity_timeout_defaults_to_three_hours() -> None:
 def test_an_invalid_source_range_is_left_out() -> None:
     obj = service(type="LoadBalancer", loadBalancerSourceRanges=["10.0.0.1/8 ", "nonsense", "fd00::/8"])
     assert service_ports(obj)[0].source_ranges == ("10.0.0.0/8",)
+
+
+def test_the_annotation_gives_the_source_ranges_unless_the_field_does() -> None:
+    obj = service(type="LoadBalancer")
+    obj["metadata"]["annotations"] = {
+        "service.beta.kubernetes.io/load-balancer-source-ranges": "10.0.0.0/8, 192.0.2.0/24"
+    }
+    assert service_ports(obj)[0].source_ranges == ("10.0.0.0/8", "192.0.2.0/24")
+    obj["spec"]["loadBalancerSourceRanges"] = ["203.0.113.0/24"]
+    assert service_ports(obj)[0].source_ranges == ("203.0.113.0/24",)
+
+
+def test_the_external_traffic_policy_applies_to_the_external_ips_of_any_type() -> None:
+    assert service_ports(service(type="ClusterIP", externalIPs=["192.0.2.1"], externalTrafficPolicy="Local"))[
+        0
+    ].external_local

@@ -10,6 +10,7 @@ import pytest
 
 from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.rules import Settings
 from minik8s.proxy.tracker import ChangeTracker
 from minik8s.proxy.userspace import UserspaceProxy
 from tests.ports import free_port
@@ -103,11 +104,12 @@ async def test_half_closed_connection_receives_a_large_response(forwarder: Forwa
         assert await talk(forwarder.port, data) == b"a:" + data + b":bye"
 
 
-async def test_relay_follows_endpoint_changes_and_skips_a_dead_endpoint(forwarder: Forwarder) -> None:
+async def test_relay_follows_endpoint_changes_and_does_not_hide_a_dead_endpoint(forwarder: Forwarder) -> None:
     dead = free_port()
     async with echo_server("a") as a, echo_server("b") as b:
         await forwarder.serve(a, dead)
-        assert {await talk(forwarder.port) for _ in range(3)} == {b"a:hello:bye"}
+        answers = await asyncio.gather(talk(forwarder.port), talk(forwarder.port), return_exceptions=True)
+        assert answers.count(b"a:hello:bye") == 1
         await forwarder.serve(b)
         assert await talk(forwarder.port) == b"b:hello:bye"
 
@@ -146,6 +148,48 @@ async def test_a_load_balancer_answers_at_its_loopback_address(forwarder: Forwar
         forwarder.tracker.slice_changed(endpoint_slice("web", {"": port}, ["127.0.0.1"]))
         await forwarder.proxy.sync()
         assert await talk(forwarder.port, host=point["ip"]) == b"a:hello:bye"
+
+
+BALANCER, EXTERNAL = "127.99.1.7", "127.99.1.8"
+
+
+async def serve_pair(forwarder: Forwarder, ports: tuple[int, int], **spec: object) -> None:
+    """Serve a load balancer with an external IP. Its first endpoint is on this node in zone a, and the second not."""
+    balanced = service(ports=[{"port": forwarder.port}], type="LoadBalancer", externalIPs=[EXTERNAL], **spec)
+    forwarder.tracker.service_changed({**balanced, "status": {"loadBalancer": {"ingress": [{"ip": BALANCER}]}}})
+    for port, node, zone in zip(ports, ("node", "other"), "ab", strict=True):
+        entry = {"addresses": ["127.0.0.1"], "nodeName": node, "hints": {"forZones": [{"name": zone}]}}
+        forwarder.tracker.slice_changed(endpoint_slice("web", {"": port}, [entry], name=zone))
+    await forwarder.proxy.sync()
+
+
+async def reached(forwarder: Forwarder, *hosts: str) -> set[bytes]:
+    """Return the names of the servers that answer two calls to each host."""
+    answers = await asyncio.gather(*(talk(forwarder.port, host=host) for host in hosts * 2), return_exceptions=True)
+    return {answer[:1] for answer in answers if isinstance(answer, bytes) and answer}
+
+
+async def test_source_ranges_restrict_only_the_load_balancers_address(forwarder: Forwarder) -> None:
+    async with echo_server("a") as a, echo_server("b") as b:
+        await serve_pair(forwarder, (a, b), loadBalancerSourceRanges=["203.0.113.0/24"])
+        assert not await reached(forwarder, BALANCER)
+        assert await reached(forwarder, EXTERNAL) == {b"a", b"b"}
+        await serve_pair(forwarder, (a, b), loadBalancerSourceRanges=["127.0.0.0/8"])
+        assert await reached(forwarder, BALANCER) == {b"a", b"b"}
+
+
+async def test_zone_hints_apply_once_the_zone_is_known(forwarder: Forwarder) -> None:
+    async with echo_server("a") as a, echo_server("b") as b:
+        await serve_pair(forwarder, (a, b))
+        forwarder.proxy.set_settings(Settings(zone="b"))
+        await forwarder.proxy.sync()
+        assert await reached(forwarder, EXTERNAL) == {b"b"}
+
+
+async def test_the_node_itself_is_exempt_from_the_external_traffic_policy(forwarder: Forwarder) -> None:
+    async with echo_server("a") as a, echo_server("b") as b:
+        await serve_pair(forwarder, (a, b), externalTrafficPolicy="Local")
+        assert await reached(forwarder, EXTERNAL) == {b"a", b"b"}
 
 
 async def test_port_conflict_does_not_affect_other_services(forwarder: Forwarder) -> None:

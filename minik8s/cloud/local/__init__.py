@@ -10,12 +10,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from minik8s.apimachinery import sourceranges
 from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresses import by_family
 from minik8s.apimachinery.addresspool import Address, AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud.local.routes import Routes
-from minik8s.cloud.provider import CloudError, Instance
+from minik8s.cloud.provider import CloudError, Instance, Unservable, require_loopback_client, source_ranges_field
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import has_root
@@ -54,11 +55,21 @@ class LocalCloud:
     - ``node_networks``: the CIDRs of the nodes' addresses, one per IP family.
     - ``routers``: this process's own addresses in the node networks.
     - ``instances``: the path prefix of the nodes' network namespaces. If it is empty, every node counts as existing.
+    - ``proxies_read_annotation``: whether the nodes' proxies, which enforce source ranges, know their annotation.
     """
 
     name = "local"
 
-    def __init__(self, pools: str, node_networks: str = "", routers: str = "", instances: str = "") -> None:
+    def __init__(
+        self,
+        pools: str,
+        node_networks: str = "",
+        routers: str = "",
+        instances: str = "",
+        *,
+        proxies_read_annotation: bool = True,
+    ) -> None:
+        self._proxies_read_annotation = proxies_read_annotation
         nodes = by_family(node_networks)
         own_addresses = by_family(routers)
         self._families: dict[str, _Family] = {}
@@ -71,17 +82,36 @@ class LocalCloud:
         self._routes = Routes()
 
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
-        """Allocate and route an address for each of the Service's IP families that has a pool. Return the ingress
-        entries.
+        """Allocate and route an address for each of the Service's IP families that has a pool, and of which it admits
+        clients. Return the ingress entries.
         """
         wanted = service["spec"].get("ipFamilies") or ["IPv4"]
         served = [self._families[name] for name in wanted if name in self._families]
         if not served:
             raise CloudError(f"the Service is {wanted[0]} only, and there is no load balancer pool for that family")
+        served = self._admitting(service, served)
         for family in self._families.values():
             if family not in served:
                 await self._release(family, _key(service))
         return [{"ip": str(await self._ensure_address(family, service, nodes))} for family in served]
+
+    def _admitting(self, service: Object, families: list[_Family]) -> list[_Family]:
+        """Return the families in which the Service's source ranges hold. Raises :class:`Unservable` if none is left."""
+        if not sourceranges.written(service):
+            return families
+        if not self._proxies_read_annotation and not service["spec"].get("loadBalancerSourceRanges"):
+            raise Unservable(
+                f"upstream's kube-proxy ignores {source_ranges_field(service)}: use spec.loadBalancerSourceRanges"
+            )
+        if any(family.nodes is None for family in families):
+            require_loopback_client(service)
+        admitting = [family for family in families if sourceranges.serves_family(service, family.version)]
+        if not admitting:
+            raise Unservable(
+                f"the Service is IPv{families[0].version}, and admits no such client: add a range of that family to "
+                f"{source_ranges_field(service)}"
+            )
+        return admitting
 
     async def _ensure_address(self, family: _Family, service: Object, nodes: Sequence[Object]) -> Address:
         """Allocate the Service's address in one IP family, and route it to the nodes."""

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, sourceranges
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts import labels, network, podspec, status
 from minik8s.diagnosis._facts.network import Backends, Connection, Direct, Flow, Listener, Service
@@ -216,8 +216,8 @@ def no_load_balancer(it: Service) -> Seen:
 )
 def client_settings(it: Service) -> Seen:
     """A Service that was asked about limits its clients, or ties them to pods."""
-    if it.is_asked_about and (it.spec.get("loadBalancerSourceRanges") or it.spec.get("sessionAffinity") == "ClientIP"):
-        yield seen(ranges=it.spec.get("loadBalancerSourceRanges"))
+    if it.is_asked_about and (sourceranges.written(it.obj) or it.spec.get("sessionAffinity") == "ClientIP"):
+        yield seen(ranges=sourceranges.written(it.obj))
 
 
 @cause("NoService")

@@ -12,7 +12,7 @@ import pytest
 
 from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
-from minik8s.kubelet._balancers import LoopbackBalancers, loopback_balancers
+from minik8s.kubelet._balancers import Balancer, LoopbackBalancers, loopback_balancers
 from minik8s.kubelet.criapi import RuntimeServiceError, SandboxState
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import BRIDGE
@@ -22,8 +22,12 @@ from tests.kubelet.network.places import OWN, listen, talk
 BALANCER = "127.143.1.1"
 
 
-def service(cluster_ip, ip=BALANCER, type="LoadBalancer"):
-    return {"spec": {"type": type, "clusterIP": cluster_ip}, "status": {"loadBalancer": {"ingress": [{"ip": ip}]}}}
+def service(cluster_ip, ip=BALANCER, type="LoadBalancer", **spec):
+    return {
+        "metadata": {},
+        "spec": {"type": type, "clusterIP": cluster_ip, **spec},
+        "status": {"loadBalancer": {"ingress": [{"ip": ip}]}},
+    }
 
 
 @pytest.mark.parametrize(
@@ -40,7 +44,7 @@ def service(cluster_ip, ip=BALANCER, type="LoadBalancer"):
     ],
 )
 def test_only_addresses_of_the_loopback_pools_are_translated(other):
-    assert loopback_balancers([service("10.96.0.8"), other]) == {BALANCER: "10.96.0.8"}
+    assert loopback_balancers([service("10.96.0.8"), other]) == {BALANCER: Balancer("10.96.0.8")}
 
 
 class Node:
@@ -114,6 +118,18 @@ async def test_old_and_new_pods_reach_a_load_balancer_from_their_own_address(nod
                 assert talk(namespace, own, "127.0.0.1", 8080) == "127.0.0.1"
             with entered(namespace):
                 assert Path("/proc/sys/net/ipv4/conf/eth0/route_localnet").read_text() == "0\n"
+
+
+@pytest.mark.root
+async def test_only_pods_in_the_source_ranges_reach_a_load_balancer(node):
+    backend, cluster_ip = await node.pod("backend")
+    admitted, ip = await node.pod("admitted")
+    other, _ = await node.pod("other")
+    await node.serve(service(cluster_ip, loadBalancerSourceRanges=["127.0.0.1/32", f"{ip}/32"]))
+    with listen(backend, cluster_ip, 8080) as server:
+        assert talk(admitted, server, BALANCER, 8080) == ip
+    with opened(other, socket.SOCK_DGRAM) as client, pytest.raises(PermissionError):  # so a sender learns of a drop
+        client.sendto(b"?", (BALANCER, 8080))
 
 
 @pytest.mark.root
