@@ -31,9 +31,9 @@ def ip(*arguments: str) -> None:
 class Network:
     """Use as a context manager; leaves nothing behind."""
 
-    def __init__(self) -> None:
-        self._prefix = f"mk8s-pt-{os.getpid()}-"
-        self._home = os.open("/proc/self/ns/net", os.O_RDONLY)
+    def __init__(self, name: str = "pt") -> None:
+        self._prefix = f"mk8s-{name}-{os.getpid()}-"
+        self._home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
 
     def _name(self, name: str) -> str:
         return self._prefix + name
