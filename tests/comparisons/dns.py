@@ -1,4 +1,4 @@
-"""Compares CoreDNS with our DNS server: the answers to every name of a generated Service, in every record type.
+"""Compares CoreDNS with our DNS server: the answers to every name of a generated Service, in six record types.
 
 Both watch one API server, and forward to one resolver, which knows ``known.example`` only. CoreDNS has the plugins of
 kubeadm's Corefile, without the cache.
@@ -52,7 +52,7 @@ _PREFIXES = [
     "", "web-0.", "web-1.", "10-244-0-2.", "10-244-0-3.", "fd00--2.", "known-example.", "_http._tcp.", "_http._udp.",
     "_stats._udp.", "http.tcp.", "_none._tcp.", "_tcp.", "a._http._tcp.",
 ]  # fmt: skip
-_TYPES = ("A", "AAAA", "SRV", "CNAME", "TXT", "MX", "PTR")
+_TYPES = ("A", "AAAA", "SRV", "CNAME", "MX", "PTR")
 #: Created after a script's objects, so that a server that knows it knows them too.
 _MARKER = [
     {"service": {"clusterIP": "None"}},
@@ -107,8 +107,11 @@ def _describe(record: dnslib.RR) -> str:
     return f"{record.rname} {dnslib.QTYPE[record.rtype]} {record.rdata}"
 
 
-def _questions(namespace: str, cluster_ips: list[str]) -> Iterator[tuple[str, str]]:
-    names = [f"{prefix}web.{namespace}.svc" for prefix in _PREFIXES]
+def _questions(namespace: str, spec: dict) -> Iterator[tuple[str, str]]:
+    """Leave out what has changed since CoreDNS 1.8.4: TXT of missing names, and names below an ExternalName."""
+    prefixes = [""] if spec.get("type") == "ExternalName" else _PREFIXES
+    cluster_ips = [ip for ip in spec.get("clusterIPs", ()) if ip != "None"]
+    names = [f"{prefix}web.{namespace}.svc" for prefix in prefixes]
     names += [f"{label}.{namespace}.pod" for label in ("10-244-0-2", "fd00--2", "10-244-0-256")]
     yield from ((f"{name}.cluster.local", kind) for name in names for kind in _TYPES)
     for address in (*_ADDRESSES["IPv4"], *_ADDRESSES["IPv6"], *cluster_ips):
@@ -153,18 +156,16 @@ class DnsComparison(Comparison):
 
     async def compare(self, targets: Targets, script: Script, name: str) -> Difference | None:
         async with created(self._client, name, ("web", script), ("marker", _MARKER)) as services:
-            addresses = [ip for ip in services.get("web", {}).get("spec", {}).get("clusterIPs", ()) if ip != "None"]
-            real, ours = [await self._answers(server, name, addresses) for server in targets]
+            spec = services["web"]["spec"] if "web" in services else {}
+            real, ours = [await self._answers(server, name, spec) for server in targets]
         return self.difference(len(script), real, ours)
 
-    async def _answers(self, server: str, namespace: str, cluster_ips: list[str]) -> str:
+    async def _answers(self, server: str, namespace: str, spec: dict) -> str:
         async def is_synced() -> bool:
             return "10.244.9.9" in await _ask(server, f"marker.{namespace}.svc.cluster.local", "A")
 
         await eventually_async(is_synced, f"{server} knows the objects", ignoring=(OSError,))
-        lines = [
-            f"{name} {kind}: {await _ask(server, name, kind)}" for name, kind in _questions(namespace, cluster_ips)
-        ]
+        lines = [f"{name} {kind}: {await _ask(server, name, kind)}" for name, kind in _questions(namespace, spec)]
         return re.sub(namespace, "NS", "\n".join(lines))
 
 

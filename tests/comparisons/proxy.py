@@ -3,6 +3,8 @@
 Every proxy has a node of its own (:mod:`tests.proxy.netns`), and all watch one API server. A client outside, a pod and
 the node call each of the Service's addresses. The userspace mode is compared with kube-proxy's iptables, but only by
 the endpoints that answer: a relay shows its own address, and resets what the kernel would refuse or drop.
+
+No address is in two slices, because before v1.36 kube-proxy chooses between them at random.
 """
 
 import asyncio
@@ -31,7 +33,7 @@ _EXTERNAL_IP, _BALANCER_IP = "198.51.100.7", "203.0.113.7"
 _CALLERS = {"client": CLIENT_IP, "pod-a": POD_IPS["pod-a"], "node": NODE_IP}
 #: One of two endpoints is missed once in 500 million times.
 _CALLS = 30
-_DROP_SECONDS = 1.5
+_DROP_SECONDS = 1.0
 _RANGES = [f"{CLIENT_IP}/32", f"{NODE_IP}/32", "10.244.0.0/16", "192.0.2.0/24", "0.0.0.0/0", "2001:db8::/32"]
 #: Created after a script's objects, so that a proxy that serves it serves them too.
 _MARKER = [
@@ -64,21 +66,20 @@ def generate(random: Random) -> Script:
         ingress = {"ip": _BALANCER_IP, "ipMode": random.choice(["VIP", "VIP", "VIP", "Proxy"])}
         step["status"] = {"loadBalancer": {"ingress": [ingress]}}
     hints = some(random, ["forZones", "forNodes"])
-    endpoints = [_endpoint(random, address, hints) for address in POD_IPS.values() if random.random() < 0.9]
-    if endpoints and not endpoints[0]["conditions"].get("terminating") and random.random() < 0.3:
-        earlier = _endpoint(random, endpoints[0]["addresses"][0], hints)  # a pod that had the same address
-        endpoints.append(earlier | {"conditions": {"ready": False, "terminating": True}})
+    endpoints = [_endpoint(random, address, hints) for address in POD_IPS.values() if random.random() < 0.8]
     ports = [{"name": "", "port": 8080}]
     return [step, *({"slice": {"addressType": "IPv4", "endpoints": [each], "ports": ports}} for each in endpoints)]
 
 
 def _endpoint(random: Random, address: str, hints: list[str]) -> Object:
     names = {"forZones": ["a", "b"], "forNodes": ["node", "other"]}
+    # pod-a calls too. Since v1.36, nftables lets a pod reach itself only if its endpoint names the node.
+    node = "node" if address == POD_IPS["pod-a"] else random.choice(["node", "other", "other", ""])
     return {
         "addresses": [address],
         "conditions": conditions(random),
         "hints": {kind: [{"name": random.choice(names[kind])}] for kind in hints if random.random() < 0.9},
-        **random.choice([{"nodeName": "node"}, {"nodeName": "node"}, {"nodeName": "other"}, {}]),
+        **({"nodeName": node} if node else {}),
     }
 
 
@@ -143,6 +144,8 @@ async def _node(name: str, command: list, mode: str, server: ApiServer, folder: 
         with network.inside("node"):
             listener = socket.create_server(("127.0.0.1", server.port))
             Path("/proc/sys/net/ipv4/icmp_ratemask").write_text("0")  # or a refusal could look like a drop
+        with network.inside("client"):  # what no proxy has taken ends there
+            Path("/proc/sys/net/ipv4/ip_forward").write_text("0")
         await relay.start_on(listener)
         stack.push_async_callback(relay.stop)
         flags = [f"--kubeconfig={server.kubeconfig}", "--hostname-override=node", "--cluster-cidr=10.244.0.0/16"]

@@ -5,10 +5,12 @@ from random import Random
 
 import pytest
 
-from tests.comparisons import compaction, pods, workloads
+from tests.comparisons import compaction, pods, proxy, workloads
 
 
-@pytest.mark.parametrize("generate", [pods.generate, workloads.generate, compaction.COMPARISON.generate])
+@pytest.mark.parametrize(
+    "generate", [pods.generate, workloads.generate, compaction.COMPARISON.generate, proxy.generate]
+)
 def test_seeds_give_repeatable_and_distinct_scripts(generate):
     saved = [json.dumps(generate(Random(seed))) for seed in range(50)]
     assert [json.loads(text) for text in saved] == [generate(Random(seed)) for seed in range(50)]
