@@ -19,7 +19,7 @@ import docker
 from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
-from minik8s.cloud.provider import CloudError, Instance, Unservable, require_loopback_client
+from minik8s.cloud.provider import CloudError, Instance, Unservable, require_loopback_client, require_node_ports
 from minik8s.kubeclient.informer import key_of
 
 log = logging.getLogger(__name__)
@@ -151,7 +151,7 @@ class DockerCloud:
         except docker.errors.APIError as error:
             self._api.remove_container(container_id, force=True)
             ports = ", ".join(config["ExposedPorts"])
-            raise CloudError(
+            raise Unservable(
                 f"cannot publish {ports} on {_HOST}; if a port is in use, free it or choose another: "
                 f"{error.explanation}"
             ) from error
@@ -193,15 +193,10 @@ def _node_ports(service: Object) -> Ports:
     if spec.get("loadBalancerIP", _HOST) not in ("", _HOST):
         raise Unservable(f"load balancers are published on {_HOST} only: remove spec.loadBalancerIP")
     require_loopback_client(service)
-    node_ports = {}
-    for port in spec.get("ports") or ():
-        protocol = (port.get("protocol") or "TCP").lower()
-        if protocol not in ("tcp", "udp"):
-            raise Unservable(f"port {port['port']} is {protocol.upper()}: only TCP and UDP can be published")
-        if not port.get("nodePort"):
-            raise Unservable(f"port {port['port']} has no nodePort: set spec.allocateLoadBalancerNodePorts to true")
-        node_ports[protocol, port["port"]] = port["nodePort"]
-    return node_ports
+    require_node_ports(service)
+    return {
+        ((port.get("protocol") or "TCP").lower(), port["port"]): port["nodePort"] for port in spec.get("ports") or ()
+    }
 
 
 async def _in_thread(call: Callable[[], _Result]) -> _Result:

@@ -41,6 +41,7 @@ async def _provider(options: Options) -> AsyncIterator[Provider]:
             own_addresses,
             options.instances,
             proxies_read_annotation=options.proxies_read_annotation,
+            needs_node_ports=options.needs_node_ports,
         )
         return
     from minik8s.cloud._docker import DockerCloud  # needs the docker package

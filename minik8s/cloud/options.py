@@ -22,6 +22,9 @@ class Options(Connecting, LeaderElection, Serving, Logging):
     proxies_read_annotation: bool = flag(
         True, "local: the nodes' proxies enforce the annotation of source ranges; if not, such Services stay pending"
     )
+    needs_node_ports: bool = flag(
+        False, "local: a relay leads to the node ports, so Services without them stay pending"
+    )
     publish_services: bool = flag(False, "also give LoadBalancer Services the addresses of their nodes' machines")
     reserved_ports: tuple[str, ...] = several("", "ports that --publish-services leaves to the machines")
     cluster_networks: tuple[str, ...] = several("", "CIDRs in which --publish-services accepts no machine's address")

@@ -28,6 +28,15 @@ def require_loopback_client(service: Object) -> None:
         )
 
 
+def require_node_ports(service: Object) -> None:
+    """Raise :class:`Unservable` unless a relay can lead each of the Service's ports to its node port."""
+    for port in service["spec"].get("ports") or ():
+        if port.get("protocol") == "SCTP":
+            raise Unservable(f"port {port['port']} is SCTP: only TCP and UDP can be published")
+        if not port.get("nodePort"):
+            raise Unservable(f"port {port['port']} has no nodePort: set spec.allocateLoadBalancerNodePorts to true")
+
+
 def source_ranges_field(service: Object) -> str:
     """Name the place in which a Service has its source ranges."""
     has_field = service["spec"].get("loadBalancerSourceRanges")

@@ -133,3 +133,8 @@ async def test_the_annotation_is_refused_if_the_proxies_would_ignore_it() -> Non
     cloud = LocalCloud("10.64.1.0/24", "10.64.0.0/24", proxies_read_annotation=False)
     with pytest.raises(Unservable, match=r"use spec\.loadBalancerSourceRanges"):
         await cloud.ensure_balancer(annotated("203.0.113.0/24"), [])
+
+
+async def test_a_relayed_load_balancer_needs_node_ports() -> None:
+    with pytest.raises(Unservable, match="port 8080 has no nodePort"):
+        await LocalCloud("127.143.1.0/24", needs_node_ports=True).ensure_balancer(service(port=8080), [])

@@ -16,7 +16,14 @@ from minik8s.apimachinery.addresses import by_family
 from minik8s.apimachinery.addresspool import Address, AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud.local.routes import Routes
-from minik8s.cloud.provider import CloudError, Instance, Unservable, require_loopback_client, source_ranges_field
+from minik8s.cloud.provider import (
+    CloudError,
+    Instance,
+    Unservable,
+    require_loopback_client,
+    require_node_ports,
+    source_ranges_field,
+)
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux import netns
 from minik8s.componentbase.linux.privileges import has_root
@@ -56,6 +63,7 @@ class LocalCloud:
     - ``routers``: this process's own addresses in the node networks.
     - ``instances``: the path prefix of the nodes' network namespaces. If it is empty, every node counts as existing.
     - ``proxies_read_annotation``: whether the nodes' proxies, which enforce source ranges, know their annotation.
+    - ``needs_node_ports``: whether a relay leads from the machine to the Services' node ports.
     """
 
     name = "local"
@@ -68,8 +76,10 @@ class LocalCloud:
         instances: str = "",
         *,
         proxies_read_annotation: bool = True,
+        needs_node_ports: bool = False,
     ) -> None:
         self._proxies_read_annotation = proxies_read_annotation
+        self._needs_node_ports = needs_node_ports
         nodes = by_family(node_networks)
         own_addresses = by_family(routers)
         self._families: dict[str, _Family] = {}
@@ -89,6 +99,8 @@ class LocalCloud:
         served = [self._families[name] for name in wanted if name in self._families]
         if not served:
             raise CloudError(f"the Service is {wanted[0]} only, and there is no load balancer pool for that family")
+        if self._needs_node_ports:
+            require_node_ports(service)
         served = self._admitting(service, served)
         for family in self._families.values():
             if family not in served:
@@ -170,10 +182,10 @@ def _first_unprivileged_port() -> int:
 
 
 def _check_unprivileged(ports: Sequence[Object]) -> None:
-    """Raise CloudError if a port is privileged and the nodes run without root."""
+    """Raise Unservable if a port is privileged and the nodes run without root."""
     first_unprivileged = _first_unprivileged_port()
     privileged = sorted({port["port"] for port in ports if port["port"] < first_unprivileged})
     if privileged:
-        raise CloudError(
+        raise Unservable(
             f"listening on port {privileged[0]} requires root: use {first_unprivileged} or more, or the nodePort"
         )

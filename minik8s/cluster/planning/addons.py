@@ -104,6 +104,8 @@ def _cloud_provider(spec: Spec, home: Home, *extra_flags: str, routed: bool) -> 
     )
     if not spec.has_addon("loadBalancer"):  # it still runs, to take back the addresses and finalizers that it gave
         flags += flags_of(load_balancers="false")
+    if isinstance(spec.network, Rootless):
+        flags += flags_of(needs_node_ports="true")
     if any(name.startswith("proxy") for name in spec.config.upstream):
         flags += flags_of(proxies_read_annotation="false")
     if spec.config.publish_services:
