@@ -28,7 +28,7 @@ LOOPBACK_NODE_PORTS = Difference(
 )
 RELAYED_LOAD_BALANCERS = Difference(
     "LoadBalancer Services",
-    "can keep and filter the client's address",
+    "can keep the client's address",
     ("rootless", "compose"),
     "are relayed from loopback, so pods do not see it",
 )

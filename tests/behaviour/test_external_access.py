@@ -141,13 +141,17 @@ def test_local_traffic_policy_keeps_the_client_ip_and_source_ranges_are_enforced
     if differs(RELAYED_LOAD_BALANCERS):
         assert us.startswith("127.")
         cluster.wait_until(lambda: not seen())
-        return
-    cluster.wait_until(seen, timeout=60)
-    asked = ["curl", "--silent", "--max-time", "1", "--output", "/dev/null", url]
+    else:
+        cluster.wait_until(seen, timeout=60)
     for network, allowed in (("192.0.2.0/24", False), (f"{us}/32", True)):
         patch = json.dumps({"spec": {"loadBalancerSourceRanges": [network]}})
         cluster.kubectl("patch", "service", "prices", "-p", patch)
-        cluster.wait_until(lambda allowed=allowed: (subprocess.run(asked).returncode == 0) == allowed, timeout=60)
+        if allowed:  # a relayed load balancer was pending meanwhile
+            url = f"http://{address(cluster, 'service/prices')}:8080/api/prices"
+        asked = ["curl", "--silent", "--max-time", "1", "--output", "/dev/null", url]
+        cluster.wait_until(
+            lambda asked=asked, allowed=allowed: (subprocess.run(asked).returncode == 0) == allowed, timeout=60
+        )
 
 
 def test_no_request_fails_while_all_pods_are_replaced(cluster: Cluster) -> None:
