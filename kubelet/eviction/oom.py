@@ -34,7 +34,13 @@ def is_needed(features: RuntimeFeatures) -> bool:
 
 def added_to(features: RuntimeFeatures) -> RuntimeFeatures:
     """Return what a node with this runtime can do, given that it has an :class:`OomKiller` where that is needed."""
-    return replace(features, unenforced_limits=tuple(name for name in features.unenforced_limits if name != "memory"))
+    if not is_needed(features):
+        return features
+    return replace(
+        features,
+        unenforced_limits=tuple(name for name in features.unenforced_limits if name != "memory"),
+        unenforced_pod_limits=tuple(name for name in features.unenforced_pod_limits if name != "memory"),
+    )
 
 
 class _Budget(NamedTuple):

@@ -93,8 +93,10 @@ class DockerRuntime:
         return "podman" if self._engine.is_podman else "docker", self._engine.version
 
     async def features(self) -> criapi.RuntimeFeatures:
+        limits_memory = (await self._engine.info()).get("MemoryLimit", True)  # otherwise it discards a container's
         return criapi.RuntimeFeatures(
             recursive_read_only_mounts=self._engine.recursive_read_only,
+            unenforced_limits=() if limits_memory else ("memory",),
             unenforced_pod_limits=self._pod_cgroups.unenforced_limits(),
             limits_container_pids=True,
             limits_huge_pages=False,

@@ -489,3 +489,10 @@ async def test_a_local_apparmor_profile_reaches_only_an_engine_that_applies_it(d
     (await runtime._engine.info())["SecurityOptions"] = ["name=apparmor", "name=seccomp,profile=builtin"]
     await runtime.create_container(sandbox, config, POD)
     assert "apparmor=own" in fake.created[-1]["HostConfig"]["SecurityOpt"]
+
+
+async def test_an_engine_without_the_memory_controller_leaves_that_limit_to_the_kubelet(docker):
+    _, runtime, _ = docker
+    assert (await runtime.features()).unenforced_limits == ()
+    (await runtime._engine.info())["MemoryLimit"] = False
+    assert (await runtime.features()).unenforced_limits == ("memory",)

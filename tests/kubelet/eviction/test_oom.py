@@ -58,10 +58,12 @@ def processes(node):
 
 async def test_a_container_above_its_limit_is_oom_killed_also_for_a_new_kubelet(node, processes):
     async def features():
-        return RuntimeFeatures(unenforced_limits=("cpu", "memory"))
+        return RuntimeFeatures(unenforced_limits=("cpu", "memory"), unenforced_pod_limits=("cpu", "memory"))
 
     node.runtime.features = features
     await node.start()
+    await node.create("shared", container(name="a"), container(name="b"), resources={"limits": {"memory": "72Mi"}})
+    await node.running("shared")  # its limit holds, so it is not refused
     await node.create("hungry", limited("c", "32Mi"), restartPolicy="Never")
     await node.running("hungry")
     await processes.run("c", HOLD)
