@@ -6,7 +6,7 @@ from typing import NamedTuple
 COMMANDS = {
     "native": "sudo mk8s up",
     "rootless": "mk8s up",
-    "nft": "sudo mk8s up  # on a machine with nft and no iptables",
+    "nft": "sudo mk8s up  # on a machine without iptables and nft",
     "nft-rootless": "mk8s up  # on the same; it differs as rootless does",
     "docker": "sudo mk8s up --runtime docker",
     "containerd": "sudo mk8s up --runtime containerd",

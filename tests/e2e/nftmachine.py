@@ -1,4 +1,4 @@
-"""A machine that has ``nft`` and no iptables, as a new Debian does."""
+"""A machine that has only the kernel's nftables: neither iptables nor ``nft`` is installed."""
 
 import contextlib
 import os
@@ -12,6 +12,7 @@ import pytest
 from tests.security.wires import run
 
 MARKS = [pytest.mark.binary("nft", "ip", "unshare", "nsenter")]
+PROGRAMS = ("iptables", "ip6tables", "nft", "conntrack")
 _SET_UP = """set -e
 mount -t tmpfs run /run
 ip link set lo up
@@ -32,9 +33,9 @@ class Machine(NamedTuple):
     network: str
 
 
-def hide_iptables(enter: tuple[str, ...]) -> None:
+def hide_programs(enter: tuple[str, ...], names: tuple[str, ...] = PROGRAMS) -> None:
     """Hide the programs in the mount namespace into which the command prefix leads."""
-    for program in {os.path.realpath(found) for name in ("iptables", "ip6tables") if (found := shutil.which(name))}:
+    for program in {os.path.realpath(found) for name in names if (found := shutil.which(name))}:
         run(*enter, "mount", "--bind", "/dev/null", program)
 
 
@@ -50,12 +51,12 @@ def _holder(*command: str) -> Iterator[int]:
 
 
 @contextlib.contextmanager
-def machine(*, as_root: bool = True) -> Iterator[Machine]:
+def machine(*, as_root: bool = True, hidden: tuple[str, ...] = PROGRAMS) -> Iterator[Machine]:
     """Create the machine: a network and a mount namespace, whose default route leads nowhere."""
     with contextlib.ExitStack() as stack:
         pid = stack.enter_context(_holder("unshare", "--net", "--mount", "sh", "-c", _SET_UP))
         enter = ("nsenter", f"--target={pid}", "--net", "--mount")
-        hide_iptables(enter)
+        hide_programs(enter, hidden)
         if not as_root:
             user = ("unshare", "--user", "--map-user=1000", "--map-group=1000", "sh", "-c", "echo; exec cat")
             user_pid = stack.enter_context(_holder(*enter, *user))

@@ -91,11 +91,10 @@ def curl(cluster, name, url):
     return cluster.kubectl("exec", name, "--", "curl", "-sS", "--max-time", "10", url)
 
 
-def test_up_warns_of_missing_iptables_and_the_first_example_works(bare):
-    _, said, _ = bare
-    [warning] = [line for line in said.splitlines() if "neither iptables nor nft" in line]
-    assert "NetworkPolicies are not enforced" in warning
-    assert re.search(r"fix: (.*install.* iptables|mk8s doctor --fix)", said)
+def test_up_asks_for_no_program_and_the_first_example_works(bare):
+    cluster, said, _ = bare
+    assert not re.search("iptables|NetworkPolicies", said)
+    assert cluster.spec.proxy_mode.name == "nftables"
     assert "Hello from hello-" in fetched(re.search(r"answers at (http://\S+)", said.rpartition("Ready")[2])[1])
 
 

@@ -1,4 +1,4 @@
-"""Clusters on machines that have ``nft`` and no iptables. The behaviour tests run on such a machine too."""
+"""Clusters on machines without iptables and ``nft``. The behaviour tests run on such a machine too."""
 
 import contextlib
 import re
@@ -11,7 +11,7 @@ from tests.cluster.machines.lan import Lan
 from tests.e2e import clone, nftmachine
 from tests.e2e.machines import OnLan, join_command, pod_on
 from tests.e2e.running import ROOT, Running, eventually, node_port_service
-from tests.security.wires import run
+from tests.security.wires import inside, run
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl", "curl"), *nftmachine.MARKS]
 
@@ -75,15 +75,26 @@ def assert_policy_holds(cluster, client, server):
     eventually(lambda: ask(cluster, client, f"http://{server}"), "the policy is gone")
 
 
-def rules(enter):
+def nft(lan, name, *arguments):
+    """Run our own ``nft`` in the network of a machine."""
+    with inside(lan.namespace(name)):
+        return run("nft", *arguments)
+
+
+def rules(lan, name):
     """Return a machine's rules and the tables that have our names. The policy of FORWARD stays, as forwarding does."""
-    lines = [line.strip() for line in run(*enter, "nft", "list", "ruleset").splitlines()]
+    lines = [line.strip() for line in nft(lan, name, "list", "ruleset").splitlines()]
     return [line for line in lines if re.search("mk8s|kube", line) or not re.match("table |chain |type |}|$", line)]
 
 
+def containers(cluster):
+    statuses = (each for pod in cluster.get("pods")["items"] for each in pod["status"]["containerStatuses"])
+    return {each["containerID"]: each["state"] for each in statuses}
+
+
 @contextlib.contextmanager
-def nft_cluster(folder, *, as_root):
-    with nftmachine.machine(as_root=as_root) as machine, entered(machine.network):
+def nft_cluster(folder, **options):
+    with nftmachine.machine(**options) as machine, entered(machine.network):
         cluster = Running(folder, "nft", machine.enter)
         try:
             yield cluster
@@ -116,21 +127,26 @@ def test_dual_stack_cluster_has_its_whole_network(tmp_path, user):
 
 @pytest.mark.long
 @pytest.mark.parametrize("user", ["root", "plain-user"])
-def test_upgrade_moves_the_previous_releases_services_into_the_kernel(tmp_path, user):
+@pytest.mark.parametrize("has_nft", [False, True], ids=["userspace", "nft"])
+def test_upgrade_takes_over_the_previous_releases_services(tmp_path, user, has_nft):
     clone.require_previous_release()
     folder = tmp_path / "clone"
     clone.copy_work_tree(folder)
     clone.Clone(folder).check_out_previous_release()
-    with nft_cluster(tmp_path / "home", as_root=user == "root") as cluster:
+    hidden = tuple(name for name in nftmachine.PROGRAMS if not (has_nft and name == "nft"))
+    with nft_cluster(tmp_path / "home", as_root=user == "root", hidden=hidden) as cluster:
         up = [*cluster.prefix, folder / "mk8s", "up", "--name", cluster.name, "--nodes=2"]
         subprocess.run(up, env=cluster.environment, check=True, timeout=300)
         addresses = deploy(cluster, ["node-1", "node-2"])
-        assert eventually(lambda: ask(cluster, "node-1", "http://node-2"), "an answer") not in addresses["node-1"]
+        client = eventually(lambda: ask(cluster, "node-1", "http://node-2"), "an answer")
+        assert (client in addresses["node-1"]) == has_nft
+        before = containers(cluster)
 
         cluster.mk8s("upgrade", "--name", cluster.name)
+        assert containers(cluster) == before
         assert_sees(cluster, "node-1", addresses["node-1"][0], "http://node-2")
         assert_policy_holds(cluster, "node-1", "node-2")
-        assert "iptables" not in cluster.mk8s("status", "--name", cluster.name).stdout
+        assert "packet filter" not in cluster.mk8s("status", "--name", cluster.name).stdout
 
 
 @pytest.mark.long
@@ -145,7 +161,7 @@ def test_machines_join_survive_a_reload_and_leave_no_rule(tmp_path, token):
             run(*machine.prefix, "sh", "-c", "echo 0 >/proc/sys/net/ipv4/ip_forward")
             cleanup.callback(machine.down, "--purge")
         for machine in (first, far) if token else machines:  # once, a machine with iptables is among them
-            nftmachine.hide_iptables(machine.prefix)
+            nftmachine.hide_programs(machine.prefix)
         first.up("--listen", first.address, "--publish-services")
         command = join_command(first, *token)
         for machine in (near, far):
@@ -171,8 +187,8 @@ def test_machines_join_survive_a_reload_and_leave_no_rule(tmp_path, token):
             assert not stranger.reaches(addresses[node][0], 8080, seconds=2), "who sets a route does not get in"
 
         for machine in machines:
-            run(*machine.prefix, "nft", RELOAD if machine.spec.nftables else "flush ruleset")
+            nft(lan, machine.name, RELOAD if machine.spec.nftables else "flush ruleset")
         assert_connected()
 
         cleanup.close()
-        assert [rules(machine.prefix) for machine in machines] == [[], [], []]
+        assert [rules(lan, machine.name) for machine in machines] == [[], [], []]
