@@ -18,13 +18,11 @@ from minik8s.componentbase.linux.netlink import APPEND, attribute
 from minik8s.componentbase.linux.nftables import Chain
 from minik8s.componentbase.linux.nftsets import Change, Field, KeyType
 from minik8s.componentbase.linux.nftvalues import Type
+from minik8s.componentbase.world import current_world
 
 #: A quoted text, the elements of an anonymous set, or a word.
 _TOKEN = re.compile(r'"[^"]*"|\{[^{}]*\}|\S+')
 _VERSIONS = {family: version for version, family in nftables.FAMILIES.items()}
-#: The kernel numbers the anonymous sets of a table itself. Until then, a transaction tells them apart by ours.
-_ANONYMOUS = "__set%d"
-_SET_NUMBERS = itertools.count(1)
 
 
 class _Selector(NamedTuple):
@@ -265,15 +263,16 @@ class _Compiler:
         self, types: Sequence[Type], flags: int, data: KeyType | None, elements: Iterable[bytes], option: bytes
     ) -> bytes:
         """Create a set that lasts as long as the rule, and return the lookup in it."""
-        number = next(_SET_NUMBERS) % (1 << 31)
+        # The kernel would number it, by parsing the name of each other set: most of the time for thousands of rules.
+        name = "__set-" + current_world().urandom(8).hex()
         family = self._chain.family
-        where = nftsets.place(self._chain.table, _ANONYMOUS)
+        where = nftsets.place(self._chain.table, name)
         listed = list(elements)
         options = nftvalues.set_options(types, flags | _nft.NFT_SET_ANONYMOUS | _nft.NFT_SET_CONSTANT, data)
         size = _nft.nested(_nft.NFTA_SET_DESC, _nft.number(_nft.NFTA_SET_DESC_SIZE, len(listed)))
-        self._sets.append(nftsets.new_set(family, where, [kind.key for kind in types], options, size, number=number))
-        self._sets += nftsets.new_elements(family, where + _nft.number(_nft.NFTA_SET_ELEM_LIST_SET_ID, number), listed)
-        return nftsets.search(_ANONYMOUS, _nft.number(_nft.NFTA_LOOKUP_SET_ID, number), option)
+        self._sets.append(nftsets.new_set(family, where, [kind.key for kind in types], options, size))
+        self._sets += nftsets.new_elements(family, where, listed)
+        return nftsets.search(name, option)
 
     def _dnat(self) -> bytes:
         """Compile ``to ADDRESS[:PORT]``, or ``ip addr . port to SELECTOR map { KEY : ADDRESS . PORT }``."""

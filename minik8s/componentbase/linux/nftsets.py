@@ -147,11 +147,10 @@ def joined(parts: Sequence[bytes]) -> bytes:
     return b"".join(part.ljust(_nft.padded(len(part)), b"\0") for part in parts)
 
 
-def new_set(family: int, where: bytes, types: Sequence[KeyType], *options: bytes, number: int = 0) -> Change:
-    """Create a set. In its transaction, an anonymous one is known by ``number``."""
+def new_set(family: int, where: bytes, types: Sequence[KeyType], *options: bytes) -> Change:
     key = concatenated(types)
     definition = _nft.number(_nft.NFTA_SET_KEY_TYPE, key.number) + _nft.number(_nft.NFTA_SET_KEY_LEN, key.size)
-    definition += _nft.number(_nft.NFTA_SET_ID, number)
+    definition += _nft.number(_nft.NFTA_SET_ID, 0)  # required, but rules find the set by its name
     return _nft.NFT_MSG_NEWSET, CREATE, family, where + definition + b"".join(options)
 
 
