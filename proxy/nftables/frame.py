@@ -59,10 +59,10 @@ def frame(settings: Settings, service_cidrs: Iterable[str], present: Iterable[st
     chains = _chains(settings, service_cidrs)
     return [
         table.add("rules for kube-proxy"),
-        *(table.flush_chain(name) for name in sorted(present) if not names.is_ports(name)),
         *map(table.add_set, (node_ports, *shared_sets(settings.family).values())),
         *table.replace_intervals(node_ports, _node_port_ips(settings)),
         *(table.add_chain(name, _HOOKS.get(name)) for name in chains),
+        *(table.flush_chain(name) for name in sorted({*present, *chains}) if not names.is_ports(name)),
         *(command for name, rules in chains.items() for command in table.add_rules(name, rules)),
     ]
 

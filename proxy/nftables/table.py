@@ -69,8 +69,8 @@ def steps(table: Table, before: Content, wanted: Content) -> Iterator[Step]:
         name: [to for to in _TARGET.findall(" ".join(rules)) if to in changed] for name, rules in changed.items()
     }
     for name in TopologicalSorter(callees).static_order():
-        emptying = table.flush_chain(name) if name in before.chains else table.add_chain(name)
-        yield [emptying, *table.add_rules(name, changed[name])]
+        # Both, always: the kernel's list skips a chain if another program deletes one of its own meanwhile.
+        yield [table.add_chain(name), table.flush_chain(name), *table.add_rules(name, changed[name])]
     # An address changes in all maps at once, so that it is never served without its source ranges.
     for key in sorted({key for (_, key), _ in before.elements.items() ^ wanted.elements.items()}):
         yield list(_element_changes(table, key, before, wanted))

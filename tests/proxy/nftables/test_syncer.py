@@ -224,6 +224,17 @@ async def test_a_table_that_the_program_nft_wrote_is_taken_over(node: Node) -> N
     assert listed(node) == ours
 
 
+async def test_a_chain_that_the_kernel_does_not_list_is_still_replaced(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await node.serve(A)
+    monkeypatch.setattr(Ruleset, "chain_names", lambda *_: set())
+    node.syncer.trigger_full()
+    await node.endpoints(B)
+    assert (await node.network.ask("node", CLUSTER_IP, 80))[0] == "pod-b"
+    assert node.run("nft", "list", "ruleset").count("jump masquerading") == 1
+
+
 async def test_table_is_recreated_once_while_an_error_lasts(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     await node.serve(A)
     commit = Ruleset._commit

@@ -61,7 +61,7 @@ def test_endpoint_change_rewrites_only_the_balancing_rule() -> None:
     assert changes(table(endpoint(1)), table(endpoint(1))) == []
     chain = "ip kube-proxy service-PFISGYVC-default/web/tcp/"
     assert changes(table(endpoint(1)), table(endpoint(2))) == [
-        [f"flush chain {chain}", f"add rule {chain} meta l4proto tcp dnat to 10.244.0.2:8080"]
+        [f"add chain {chain}", f"flush chain {chain}", f"add rule {chain} meta l4proto tcp dnat to 10.244.0.2:8080"]
     ]
 
 
