@@ -60,7 +60,7 @@ def test_joined_hosts_pods_reach_all_others_and_the_host_can_leave(lan: Lan, fir
     second.assert_healthy()
     assert not second.status()["without"], "it has root, and so all that pods may need"
     assert not list(second.parent.glob("**/ca.key")), "the authority's key stays where it is"
-    assert_opens_only(first, api_and_store(first, "etcd-0" if first.spec.has_store_address else ""))
+    assert_opens_only(first, api_and_store(first, "etcd-0" if first.spec.role.store_address else ""))
     assert_opens_only(second, NODE)
     proof = first.mk8s("doctor").stdout
     assert "ok       Service: it answers across far, node-1" in proof
