@@ -1,5 +1,7 @@
 """Each exercise of the Use and Repair tracks, on one cluster: unsolved, with each wrong answer, and solved."""
 
+import contextlib
+import io
 import json
 import os
 import re
@@ -97,9 +99,9 @@ def forked_commands(monkeypatch):
 
     def mk8s(lab, *arguments):
         if arguments[0] == "snapshot":  # runs before each exercise, and needs modules that only this process has
-            with mock.patch.dict(os.environ, lab.environment):
+            with mock.patch.dict(os.environ, lab.environment), contextlib.redirect_stdout(io.StringIO()) as output:
                 assert root.run(*table.find(list(arguments))) == 0
-            return ""
+            return output.getvalue()
         process = forks.run([sys.executable, "-m", "minik8s.cli", *arguments], env=lab.environment)
         if process.returncode:
             raise ClusterError(process.stderr)
