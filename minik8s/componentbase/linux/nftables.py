@@ -128,7 +128,7 @@ TCP_ACK = (
 )
 #: ``icmpv6 type nd-neighbor-solicit``, and ``nd-neighbor-advert``
 NEIGHBOUR_DISCOVERY = tuple(
-    _meta(_nft.NFT_META_L4PROTO)
+    _nft.meta(_nft.NFT_META_L4PROTO)
     + _nft.compare(bytes([58]))
     + _nft.payload(_nft.NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1)
     + _nft.compare(bytes([kind]))
