@@ -13,7 +13,7 @@ Network = IPv4Network | IPv6Network
 
 
 def written(service: ReadOnlyObject) -> list[str]:
-    """Return ``spec.loadBalancerSourceRanges``, or else the annotation's entries. If empty, every client is admitted."""
+    """Return ``spec.loadBalancerSourceRanges``, or else the annotation's entries. If empty, all are admitted."""
     texts = service["spec"].get("loadBalancerSourceRanges") or meta.annotations(service).get(ANNOTATION, "").split(",")
     return [text.strip() for text in texts if text.strip()]
 

@@ -19,7 +19,7 @@ class Unservable(CloudError):
 
 
 def require_loopback_client(service: Object) -> None:
-    """Raise :class:`Unservable` if the source ranges exclude the client of a load balancer on the machine's loopback."""
+    """Raise :class:`Unservable` if the source ranges exclude the clients of a load balancer on loopback."""
     ranges = sourceranges.of_family(service, 4)
     if not (sourceranges.serves_family(service, 4) and sourceranges.admit(ranges, _LOOPBACK_CLIENT)):
         raise Unservable(
