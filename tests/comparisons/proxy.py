@@ -34,6 +34,8 @@ _CALLERS = {"client": CLIENT_IP, "pod-a": POD_IPS["pod-a"], "node": NODE_IP}
 #: One of two endpoints is missed once in 500 million times.
 _CALLS = 30
 _DROP_SECONDS = 1.0
+#: For an address that has answered once, so that a busy machine does not look like a drop.
+_ANSWER_SECONDS = 10.0
 _RANGES = [f"{CLIENT_IP}/32", f"{NODE_IP}/32", "10.244.0.0/16", "192.0.2.0/24", "0.0.0.0/0", "2001:db8::/32"]
 #: Created after a script's objects, so that a proxy that serves it serves them too.
 _MARKER = [
@@ -94,9 +96,9 @@ class _Calls:
         return ", ".join(sorted(self.servers if mode == "userspace" else self.details)) or "no answer"
 
 
-async def _call(network: Network, caller: str, address: str, port: int) -> tuple[str, str]:
+async def _call(network: Network, caller: str, address: str, port: int, seconds: float) -> tuple[str, str]:
     try:
-        server, source = await network.ask(caller, address, port, patience=_DROP_SECONDS)
+        server, source = await network.ask(caller, address, port, patience=seconds)
     except TimeoutError:
         return "", "dropped"
     except OSError:
@@ -105,10 +107,10 @@ async def _call(network: Network, caller: str, address: str, port: int) -> tuple
 
 
 async def _calls(network: Network, turn: asyncio.Lock, caller: str, address: str, port: int) -> _Calls:
-    results = [await _call(network, caller, address, port)]
+    results = [await _call(network, caller, address, port, _DROP_SECONDS)]
     if results[0][0]:
         async with turn:  # a relay takes its endpoints in turn, so calls that overlap could miss one
-            results += [await _call(network, caller, address, port) for _ in range(_CALLS)]
+            results += [await _call(network, caller, address, port, _ANSWER_SECONDS) for _ in range(_CALLS)]
     return _Calls(frozenset(server for server, _ in results if server), frozenset(detail for _, detail in results))
 
 
