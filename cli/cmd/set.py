@@ -180,8 +180,11 @@ async def set_env(session: Session, options: SetEnvOptions) -> int:
             env = {variable["name"]: variable for variable in container.get("env") or []}
             if not options.overwrite:
                 _refuse_to_overwrite(item, env, entries)
-            env |= {entry["name"]: entry for entry in entries}
-            variables = [variable for name, variable in env.items() if name not in removed]
+            changed = {entry["name"]: entry for entry in entries}
+            # A name may be there twice, and a variable between the two may refer to the first.
+            variables = [changed.get(variable["name"], variable) for variable in container.get("env") or []]
+            variables += [entry for name, entry in changed.items() if name not in env]
+            variables = [variable for variable in variables if variable["name"] not in removed]
             if variables or "env" in container:
                 container["env"] = variables
 

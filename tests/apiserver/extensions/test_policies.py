@@ -35,3 +35,24 @@ async def test_a_mutating_policy_applies_to_custom_resources(
     assert scaled["spec"] == {"replicas": 4}
     assert changed["spec"]["replicas"] == 4
     await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
+
+
+async def test_a_mutating_policy_changes_one_to_true(
+    api: Api,
+    configure: Configure,  # noqa: F811
+    namespace: str,
+) -> None:
+    crd = definition("flags", "Flag", version("v1", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}))
+    path = await establish(api, crd)
+    flags = {
+        "operations": ["CREATE"],
+        "apiGroups": [crd["spec"]["group"]],
+        "apiVersions": ["v1"],
+        "resources": ["flags"],
+    }
+    maps = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
+    change = "object.kind == 'ConfigMap' ? Object{} : Object{spec: Object.spec{enabled: true}}"
+    await configure(apply(change), matchConstraints={"resourceRules": [flags, maps]})
+    made = await api.create(f"{path}/namespaces/{namespace}/flags", instance(crd, enabled=1))
+    assert made["spec"]["enabled"] is True
+    await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")

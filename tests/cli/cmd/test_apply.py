@@ -53,3 +53,12 @@ def test_an_object_is_not_dropped_for_its_items(commands: Commands):
 @pytest.mark.parametrize(("text", "cause"), [("A=b#c\n", "would be cut at #"), ("A=b\nc\n", "line 2: expected NAME")])
 def test_set_env_cuts_no_value_from_standard_input(commands: Commands, text: str, cause: str):
     assert cause in commands.mk8s("set", "env", "deployment/web", "-e", "-", stdin=text, ok=False)
+
+
+def test_set_env_keeps_other_variables_of_one_name(commands: Commands):
+    env = [{"name": name, "value": value} for name, value in ("A1", "B2", "A3")]
+    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i", "env": env}]}}
+    spec = {"selector": {"matchLabels": {"a": "b"}}, "template": template}
+    commands.apply({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "twice"}, "spec": spec})
+    commands.mk8s("set", "env", "deployment/twice", "B=4")
+    assert commands.mk8s("get", "deployment/twice", "-o", "jsonpath={.spec..env[*].value}") == "1 4 3"

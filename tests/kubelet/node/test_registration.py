@@ -117,3 +117,18 @@ async def test_a_refusal_to_create_nodes_stops_only_a_new_one_and_is_reported(no
     finally:
         registering.cancel()
         await asyncio.gather(registering, return_exceptions=True)
+
+
+async def test_the_second_address_of_one_type_is_removed(node: Node) -> None:
+    nodes = node.api.resource("v1", "nodes")
+    await node.start()
+    own = (await nodes.get(node.name))["status"]["addresses"]
+    await node.kill()
+    stale = [own[0], {"type": "InternalIP", "address": "fd00::1"}, *own[1:]]
+    await nodes.patch(node.name, {"status": {"addresses": stale}}, subresource="status")
+    await node.start()
+
+    async def is_corrected() -> bool:
+        return (await nodes.get(node.name))["status"]["addresses"] == own
+
+    await node.until("only the kubelet's own addresses", is_corrected)

@@ -26,7 +26,9 @@ _CONTROL = "[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 
 
 def _hint(text: str, index: int) -> str:
-    """Return a hint if an error at ``index`` may come from pasting: a Markdown fence, or a no-break space nearby."""
+    """Return a hint if an error at ``index`` may come from pasting: a Markdown fence, a tab or a no-break space."""
+    if text.startswith("\t", index):
+        return " (indent with spaces, not tabs)"
     if text.startswith("```", index):
         return " (remove the Markdown fence)"
     previous_line_end = max(text.rfind("\n", 0, index), 0)

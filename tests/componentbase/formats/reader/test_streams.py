@@ -190,3 +190,8 @@ def test_env_files_keep_values_as_written() -> None:
         reader.env_file(b"A=1\rB=2\n", "f")
     with pytest.raises(reader.ReadError, match="cannot be UTF-16"):
         reader.env_file("A=1".encode("utf-16"), "f")
+
+
+def test_a_tab_is_named_as_the_cause() -> None:
+    with pytest.raises(reader.ReadError, match="indent with spaces, not tabs"):
+        values("a:\n\tb: 1")
