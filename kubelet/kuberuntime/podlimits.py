@@ -49,5 +49,5 @@ def _containers_may_exceed(pod: v1.Pod, name: str) -> bool:
 
 def _huge_pages(pod: v1.Pod) -> str:
     """Return the name of a size of huge pages that the pod has a limit for; empty if none."""
-    amounts = [podresources.whole_amounts(limits(holder)) for holder in (pod["spec"], *spec.every_container(pod))]
+    amounts = map(podresources.whole_amounts, [limits(pod["spec"]), *map(limits, spec.every_container(pod))])
     return next((name for each in amounts for name in each if name.startswith(hugepages.RESOURCE) and each[name]), "")

@@ -4,6 +4,7 @@ import pytest
 
 from minik8s.apimachinery.pidlimit import DEFAULT_MAX_PIDS
 from minik8s.kubelet.criapi import RuntimeFeatures, RuntimeServiceError
+from minik8s.kubelet.eviction import oom
 from minik8s.kubelet.kuberuntime import podlimits
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.layout import Layout
@@ -11,7 +12,7 @@ from minik8s.kubelet.layout import Layout
 ALL = ("cpu", "memory", "pids")
 DOCKER = RuntimeFeatures(unenforced_pod_limits=ALL, limits_container_pids=True, limits_huge_pages=False)
 SYSTEMD = RuntimeFeatures(unenforced_pod_limits=ALL)
-NO_CGROUPS = RuntimeFeatures(unenforced_pod_limits=ALL, unenforced_limits=("cpu", "memory"))
+NO_CGROUPS = oom.added_to(RuntimeFeatures(unenforced_pod_limits=ALL, unenforced_limits=("cpu", "memory")))
 
 
 def pod(shared, *own, init=()):
@@ -31,7 +32,7 @@ def node(features, pids=DEFAULT_MAX_PIDS):
     ("asked", "on", "refusal"),
     [
         (pod({"memory": "1Gi"}, {}, {}), node(DOCKER), "limits.memory to the sum"),
-        (pod({"memory": "1Gi"}, {"memory": "1Mi"}, {}), node(NO_CGROUPS), "limits.memory to the sum"),
+        (pod({"memory": "1Gi"}, {"memory": "1Mi"}, {}), node(oom.added_to(SYSTEMD)), "limits.memory to the sum"),
         (pod({"cpu": "1"}, {"cpu": "600m"}, {"cpu": "600m"}), node(SYSTEMD), "limits.cpu to the sum"),
         (pod({}, {}, {}), node(DOCKER, 100), "--pod-max-pids=100"),
         (pod({}, {}), node(SYSTEMD, 100), "--pod-max-pids=100"),
@@ -48,7 +49,7 @@ def test_a_limit_that_would_not_hold_is_refused(asked, on, refusal):
     ("asked", "on"),
     [
         (pod({}, {"cpu": "1", "memory": "1Gi"}, {"cpu": "1"}), node(NO_CGROUPS)),
-        (pod({"cpu": "1"}, {}, {}), node(NO_CGROUPS)),
+        (pod({"cpu": "1", "memory": "1Gi"}, {}, {}), node(NO_CGROUPS)),
         (pod({"memory": "1Gi"}, {}, init=[{}]), node(DOCKER)),
         (pod({"memory": "1Gi"}, {"memory": "512Mi"}, {"memory": "512Mi"}), node(DOCKER)),
         (pod({}, {"hugepages-2Mi": "0"}), node(DOCKER, 100)),
