@@ -121,7 +121,7 @@ def _nested_field_notes(document: dict[str, Any]) -> list[str]:
         ("ports[]", document.get("ports") or [], ["port", "nodeFilters"]),
         ("options.k3s.nodeLabels[]", _k3s_options(document).get("nodeLabels") or [], ["label", "nodeFilters"]),
     )
-    notes = []
+    notes: list[str] = []
     for path, entries, known in sections:
         unknown = set().union(*entries).difference(known)
         for field in sorted(unknown):

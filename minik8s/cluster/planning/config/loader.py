@@ -31,10 +31,9 @@ def read(file: Path, kubernetes_version: str = "", kind_version: str = "") -> tu
     """
     data = _read_bytes(file)
     document = _parse(data, file)
-    notes = _later_document_notes(data, file)
+    notes: list[str] = []
     if k3d.is_k3d_config(document.value):
-        translation, k3d_notes = k3d.translated(document.value, str(file))
-        notes += k3d_notes
+        translation, notes = k3d.translated(document.value, str(file))
         config = _validate(translation, None, file)  # line numbers do not apply to the translation
     else:
         _restore_strings(document.value, reader.document(data, str(file), reader.VERBATIM).value)
@@ -79,16 +78,6 @@ def _validate(fields: dict[str, Any], document: reader.Document | None, file: Pa
         errors = sorted(failure.errors()[:_MAX_ERRORS], key=lambda error: _line(document, _error_path(error)))
         messages = dict.fromkeys(_format_error(error, document, file) for error in errors)
         raise ClusterError("\n".join(messages)) from None
-
-
-def _later_document_notes(data: bytes, file: Path) -> list[str]:
-    try:
-        later = reader.documents(data, str(file), reader.VERBATIM)[1:]
-    except reader.ReadError as error:
-        return [f"only the first YAML document is read, and the rest is invalid: {error.detail}"]
-    return [
-        f"the YAML document at line {document.line} has no effect: only the first is read" for document in later[:1]
-    ]
 
 
 def _restore_strings(parsed: Any, verbatim: Any, annotation: Any = Cluster) -> None:

@@ -12,8 +12,6 @@ K3D = "apiVersion: k3d.io/v1alpha5\n"
 @pytest.mark.parametrize(
     ("text", "note"),
     [
-        ("name: a\n---\netcd: 3", "has no effect: only the first is read"),
-        ("name: a\n---\n[", "the rest is invalid"),
         ("nodes: [{zone: a, labels: {topology.kubernetes.io/zone: b}}]", "zone has no effect: zone is a"),
         ("nodes: []\nflags: {kubelet: {max-pods: 5}}", "flags.kubelet has no effect until a node is added"),
         (patches(registration("JoinConfiguration", taints=[])), "JoinConfiguration has no effect: it selects no node"),
@@ -33,6 +31,7 @@ def test_a_setting_without_effect_gets_one_note(tmp_path, text, note):
 @pytest.mark.parametrize(
     ("text", "error"),
     [
+        ("name: a\n---\netcd: 3", "a second YAML document"),
         ("featureGates: {A: maybe}", "A must be true or false"),
         (patches(registration(kubeletExtraArgs={"node-labels": "a=b c"})), "'a=b c' is not a valid label"),
         (patches(api_server(extraArgs=["--v=4"])), "arguments must be a map, or a list of name and value"),
