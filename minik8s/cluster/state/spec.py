@@ -244,7 +244,7 @@ class Spec(Configured):
             return ""
         return (
             "NetworkPolicies are not enforced; Services are forwarded in userspace (slower, no SCTP, no client "
-            "addresses, no loadBalancerSourceRanges, and hostNetwork pods cannot share their ports); no IPv6, and no "
+            "addresses, and hostNetwork pods cannot share their ports); no IPv6, and no "
             "other machine can join"
         )
 

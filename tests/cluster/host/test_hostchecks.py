@@ -387,10 +387,6 @@ def test_the_sysctl_as_printed_allows_user_namespaces_now_and_after_a_boot(mk8s_
     assert (tmp_path / "kept").read_text() == "user.max_user_namespaces=15000\n"
 
 
-def test_a_cluster_without_iptables_says_that_it_ignores_source_ranges():
-    assert "no loadBalancerSourceRanges" in Spec("one", bridged=True, iptables=False).iptables_limitations
-
-
 def test_a_plain_user_gets_one_line_of_warning(python_on):
     code = (
         "from minik8s.cluster.host.hostchecks import Progress, Spec, preflight;"
