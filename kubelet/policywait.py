@@ -23,7 +23,7 @@ _EVENT_SECONDS = 5.0
 
 
 class PolicyWait:
-    """The wait of the pods of ``node``. ``kubeconfig`` may watch policies, and is empty if they are not ours to keep."""
+    """The wait of the pods of ``node``. ``kubeconfig`` may watch policies, and is empty if no pod need wait."""
 
     def __init__(self, node: str, kubeconfig: str, record_event: RecordEvent) -> None:
         self._node = node
