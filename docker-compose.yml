@@ -289,7 +289,7 @@ services:
       --node-ip=$$ADDRESS --address=0.0.0.0 --port=10250
       --container-runtime-endpoint=unix:///var/run/docker.sock
       --cluster-domain=cluster.local --cluster-dns=$${SERVICE_CIDR%.*}.10 --cluster-cidr=10.244.0.0/16
-      --pod-manifest-path=/pods/$$NODE/manifests --pod-max-pids=4096
+      --pod-manifest-path=/pods/$$NODE/manifests --pod-max-pids=4096 --host-paths=${MK8S_HOST_PATHS:-machine}
       --tls-cert-file=/pki/kubelet-server.crt --tls-private-key-file=/pki/kubelet-server.key
       --client-ca-file=/pki/ca.crt'
     # mk8s.local/host gives pods the node's own programs, which here means this image.

@@ -26,7 +26,7 @@ from minik8s.kubeclient import Client, Config, EventRecorder, Informer, Resource
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet import _containerized, _nodeview, admission, cnifiles
 from minik8s.kubelet._balancers import LoopbackBalancers, SandboxNetworks
-from minik8s.kubelet._containerized import desktop, rootdir
+from minik8s.kubelet._containerized import rootdir
 from minik8s.kubelet._devices import DevicePlugins
 from minik8s.kubelet._freshnode import FreshNodePods
 from minik8s.kubelet.container.dns import ClusterDns
@@ -80,8 +80,8 @@ from minik8s.kubelet.shutdown.server import ShutdownServer
 from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.volumes import propagation
 from minik8s.kubelet.volumes.manager import VolumeManager
-from minik8s.kubelet.volumes.nodefiles import NodeFiles
 from minik8s.kubelet.volumes.ownership import has_one_id
+from minik8s.kubelet.volumes.ownfiles import node_files
 from minik8s.kubelet.volumes.pvc import ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
 
@@ -177,10 +177,10 @@ class Kubelet:
         client = self.client
         layout = self.layout
         state = self.node_state
-        mounts = [*self.options.node_mounts, *desktop.shared_directories()]
         has_cni_files = cnifiles.shares_machine(layout.root) or _containerized.is_enabled()
+        cni_files = layout.cni_files if has_cni_files else None
         runs_plugins = self.options.disable_default_cni or bool(self.options.cni_conf_dir)
-        host = NodeFiles(mounts, layout, layout.cni_files if has_cni_files else None, runs_plugins=runs_plugins)
+        host = node_files(self.options.host_paths, self.options.node_mounts, layout, cni_files, runs_plugins)
         tokens = TokenManager(client)
         self.csi = CSIPlugin(
             client,
@@ -587,6 +587,8 @@ def _cni_configurations(options: Options) -> str:
 def _configure_node_view(options: Options, layout: Layout) -> None:
     """Have the kubelet read the node's mounts, and the CNI configuration that a pod has installed on the node."""
     mounts = {mount.inside: mount.outside for mount in options.node_mounts}
+    if options.host_paths != "machine":  # drivers write their CDI specs through a hostPath
+        mounts = {"/etc/cdi": f"{layout.host_paths}/etc/cdi", "/var/run/cdi": f"{layout.host_paths}/run/cdi"} | mounts
     configurations = _cni_configurations(options)
     is_mounted = any(Path(configurations).is_relative_to(inside) for inside in mounts)
     own = cnifiles.find(layout.cni_files, configurations)

@@ -13,6 +13,7 @@ from pathlib import Path
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.options import parse_node_mounts
 from minik8s.kubelet.volumes.nodefiles import NodeFiles
+from minik8s.kubelet.volumes.ownfiles import node_files
 
 
 def copy(files: NodeFiles, source: str, destination: str) -> str:
@@ -58,12 +59,13 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("destination")
     parser.add_argument("--root-dir", required=True, help="the kubelet's --root-dir")
     parser.add_argument("--node-mounts", type=parse_node_mounts, default=[], help="the kubelet's --node-mounts")
+    parser.add_argument("--host-paths", default="machine", help="the kubelet's --host-paths")
     parser.add_argument("--cni-files", action="store_true", help="the node has network plugins' directories of its own")
     parser.add_argument("--runs-plugins", action="store_true", help="the kubelet calls CNI plugins")
     options = parser.parse_args(argv)
     layout = Layout(options.root_dir)
     cni_files = layout.cni_files if options.cni_files else None
-    files = NodeFiles(options.node_mounts, layout, cni_files, runs_plugins=options.runs_plugins)
+    files = node_files(options.host_paths, options.node_mounts, layout, cni_files, options.runs_plugins)
     os.umask(0o022)
     try:
         target = copy(files, options.source, options.destination)

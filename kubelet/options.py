@@ -213,6 +213,12 @@ class Options(Connecting, TlsOptions, Logging):
     node_mounts: list[NodeMount] = flag(
         "", "hostPath mappings from node path to machine path: /data=/home/me/data,...", read=parse_node_mounts
     )
+    host_paths: str = flag(
+        "machine",
+        "whose files a hostPath outside --node-mounts names; formerly-machine is like node, but refuses to start a "
+        "path empty that the machine has",
+        choices=("machine", "node", "formerly-machine"),
+    )
     cpu_manager_policy: str = flag(
         "none",
         "static: give exclusive CPUs to containers of Guaranteed pods that request whole CPUs",

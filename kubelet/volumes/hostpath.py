@@ -25,7 +25,7 @@ class HostPaths:
     A path is unchanged unless it lies under the ``inside`` path of one of ``mounts``, which redirect it: with
     ``NodeMount("/data", "/home/me/data")``, the node's ``/data/db`` is the machine's ``/home/me/data/db``.
 
-    :meth:`place` and :meth:`below` are hooks for the subclass ``NodeFiles`` (in :mod:`._nodefiles`), which gives each
+    :meth:`place` and :meth:`below` are hooks for the subclass ``NodeFiles`` (in :mod:`.nodefiles`), which gives each
     of the nodes that share a machine its own ``/var/lib/kubelet`` and ``/var/log``.
     """
 

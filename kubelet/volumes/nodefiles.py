@@ -16,7 +16,7 @@ log = logging.getLogger(__name__)
 
 _POD_LOGS = f"{PUBLIC_LOGS}/pods"
 _LOG_LINKS = f"{PUBLIC_LOGS}/containers"
-_CREATING_TYPES = ("", "DirectoryOrCreate", "FileOrCreate")
+CREATING_TYPES = ("", "DirectoryOrCreate", "FileOrCreate")
 
 
 class NodeFiles(HostPaths):
@@ -59,7 +59,7 @@ class NodeFiles(HostPaths):
 
     def place(self, name: str, kind: str) -> Path:
         machine_path = self.find(name)
-        if kind not in _CREATING_TYPES or self._mount(normalize(name)) is not None:
+        if kind not in CREATING_TYPES or self._mount(normalize(name)) is not None:
             return machine_path
         if self._cni_files and machine_path.is_relative_to(self._cni_files):
             machine_path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)

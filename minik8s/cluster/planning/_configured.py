@@ -16,6 +16,10 @@ def configured_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster.planning.upstream import plan as upstream
 
         upstream.apply(cluster_plan, spec, home)
+    if spec.config.kind:
+        from minik8s.cluster.planning import kindfiles
+
+        kindfiles.apply(cluster_plan, spec)
     if spec.config.addon_pods:
         from minik8s.cluster.planning import addonpods
 

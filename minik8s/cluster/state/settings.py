@@ -66,7 +66,7 @@ Settings = TypedDict(
         "upstream": dict[str, str],  # component or process name -> the upstream binary that runs in its place
         "layout": str,  # kubeadm: nodes have their own files, and the store and the control plane run in pods
         "addon-pods": bool,  # DNS and the volume provisioner run in pods; present only if true
-        "kind": dict[str, str],  # mk8s kind created the cluster: its name there, and its directory then
+        "kind": dict[str, str],  # mk8s kind created the cluster: its name there, its directory then, host-paths
         "compose": dict[str, str],  # Compose runs the cluster, with these variables
         "joined": JoinedSettings,  # present on a host that joined
     },

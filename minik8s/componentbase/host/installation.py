@@ -1,7 +1,9 @@
-"""Tells when the installed source of minik8s last changed, as it does with ``git pull`` or ``pip install``."""
+"""Tells where minik8s is installed, and when its source last changed, as with ``git pull`` or ``pip install``."""
 
 import contextlib
 import os
+import site
+import sys
 import time
 
 import minik8s
@@ -21,3 +23,26 @@ def last_change() -> float:
             with contextlib.suppress(OSError):  # it is being replaced right now
                 times += [os.stat(f"{directory}/{name}").st_mtime for name in names if name.endswith(".py")]
     return max(modified for modified in times if modified <= now)
+
+
+def prefix() -> str:
+    """Return the directory of the interpreter and its standard library."""
+    return os.path.realpath(sys.base_prefix)
+
+
+def packages() -> list[str]:
+    """Return the directories of our code and its dependencies, in the order in which they are searched."""
+    user_packages = [site.getusersitepackages()] if site.ENABLE_USER_SITE else []
+    candidates = [os.path.dirname(os.path.dirname(minik8s.__file__)), *user_packages, *site.getsitepackages()]
+    return list(dict.fromkeys(os.path.realpath(path) for path in candidates if os.path.isdir(path)))
+
+
+def descriptions() -> str | None:
+    """Return the directory of the field descriptions that ``explain`` shows, if they are installed."""
+    path = os.path.realpath(f"{sys.prefix}/share/minik8s")
+    return path if os.path.isdir(path) else None
+
+
+def directories() -> list[str]:
+    """Return all that a node or a pod needs in order to run our programs. No path has a symlink."""
+    return list(filter(None, (prefix(), *packages(), descriptions())))

@@ -27,6 +27,7 @@ DIFFERENCES = {
         "pod-max-pids",
         "network-kubeconfig",
         "shares-volumes",
+        "host-paths",  # only mk8s kind sets it
     },  # it finds the paths itself
     "cloud": {"cloud-provider", "instances", "leader-elect", "bind-address", "secure-port"},  # it drives the engine
     # For the rest, one side spells out a default.

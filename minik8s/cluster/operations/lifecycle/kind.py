@@ -56,7 +56,7 @@ class KindCluster(ClusterConfigFile):
             if home.exists() or inventory.has_data(home):
                 raise ClusterError(f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}')
             options = UpOptions(home.name, provider=provider or None)
-            options.config.kind = {"name": self.name, "directory": home.name}
+            options.config.kind = {"name": self.name, "directory": home.name, "host-paths": "node"}
             try:
                 if orchestrator := placement.choose(options, None, progress):
                     self._up_with(orchestrator, options, progress, has_image=bool(self._version))

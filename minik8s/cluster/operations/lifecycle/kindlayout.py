@@ -1,7 +1,8 @@
 """Gives a new cluster of ``mk8s kind`` as many of kind's system pods as its file and this machine allow.
 
 kind's nodes are set up by kubeadm, so the first choice is the kubeadm layout. Otherwise the components are processes,
-and only DNS and the volume provisioner run in pods.
+and only DNS and the volume provisioner run in pods. In each form, hostPath volumes have the node's own files
+(:mod:`minik8s.cluster.planning.kindfiles`).
 """
 
 import os

@@ -76,6 +76,8 @@ def _cluster_problem(spec: Spec, home: Home, name: str) -> str:
         return "fault injection is a part of minik8s's API server"
     if component not in ("kubelet", "proxy"):
         return ""
+    if component == "kubelet" and spec.config.kind:
+        return "it takes every hostPath from this machine, which a node of kind must not: use mk8s up"
     if not isinstance(spec.network, HostBridge):
         return "it needs root, and nodes with network namespaces of their own"
     if component == "proxy" and spec.proxy_mode is NFTABLES:

@@ -7,17 +7,16 @@ that one hostPath, and its manifest stays valid when the installation moves.
 
 import os
 import shutil
-import site
 import sys
 import sysconfig
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import minik8s
 from minik8s.cluster.host import filesystem
 from minik8s.cluster.host.filesystem import Bind
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase.host import installation as own
 
 DIRECTORY = "/opt/minik8s"
 _PYTHON = f"{DIRECTORY}/python"
@@ -68,18 +67,16 @@ def find(spec: Spec) -> Installation:
 
 def find_own() -> Installation:
     """Locate the running interpreter and its packages."""
-    prefix = os.path.realpath(sys.base_prefix)
+    prefix = own.prefix()
     interpreter = os.path.realpath(getattr(sys, "_base_executable", sys.executable))
-    user_packages = [site.getusersitepackages()] if site.ENABLE_USER_SITE else []
-    candidates = [str(Path(minik8s.__file__).parents[1]), *user_packages, *site.getsitepackages()]
-    packages = dict.fromkeys(os.path.realpath(path) for path in candidates if os.path.isdir(path))
+    packages = own.packages()
     libraries = [Bind(path, f"{DIRECTORY}/lib/{number}", readonly=True) for number, path in enumerate(packages)]
     environment = f"export PYTHONPATH={':'.join(library.target for library in libraries)}"
     if sysconfig.get_config_var("Py_ENABLE_SHARED"):
         environment += f" LD_LIBRARY_PATH={_PYTHON}/lib"
 
     mounts = [Bind(prefix, _PYTHON, readonly=True), *libraries]
-    if os.path.isdir(data := os.path.realpath(f"{sys.prefix}/share/minik8s")):  # the descriptions that explain shows
+    if data := own.descriptions():
         mounts.append(Bind(data, f"{DIRECTORY}/share", readonly=True))
         environment += f" MK8S_DESCRIPTIONS_DIR={DIRECTORY}/share"
     return Installation(mounts, f"{_PYTHON}/{os.path.relpath(interpreter, prefix)}", environment)

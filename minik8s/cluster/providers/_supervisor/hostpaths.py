@@ -16,7 +16,7 @@ def copy(spec: Spec, home: Home, source: str, node: str, destination: str) -> in
     [kubelet] = [process for process in full_plan(spec, home).processes if process.name == f"kubelet-{node}"]
     if kubelet.program:
         raise ClusterError(f"upstream's kubelet on {node} takes a hostPath from this machine: copy the files there")
-    flags = [flag for flag in kubelet.flags if flag.startswith(("--root-dir=", "--node-mounts="))]
+    flags = [flag for flag in kubelet.flags if flag.startswith(("--root-dir=", "--node-mounts=", "--host-paths="))]
     if isinstance(spec.network, Bridged):
         flags.append("--cni-files")
     if spec.has_own_cni or any(flag.startswith("--cni-conf-dir=") for flag in kubelet.flags):

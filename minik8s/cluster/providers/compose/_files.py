@@ -14,7 +14,7 @@ from minik8s.checkout import ROOT
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.planning import compose as plan
-from minik8s.cluster.planning import flagfiles, overrides
+from minik8s.cluster.planning import flagfiles, kindfiles, overrides
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose._project import OVERRIDE, Project
@@ -40,9 +40,10 @@ FILES = f"docker-compose.yml:{CONTROL_PLANE}:{OVERRIDE}"
 
 def write(directory: Path, spec: Spec) -> None:
     """Write the Compose files, and the ``.env`` with which ``docker compose`` works there for the user too."""
+    variables = {**spec.config.compose, "MK8S_HOST_PATHS": kindfiles.host_paths(spec)}
     texts = {
         "docker-compose.yml": (_TOP / "docker-compose.yml").read_text(),
-        ".env": "".join(f"{name}={value}\n" for name, value in spec.config.compose.items()),
+        ".env": "".join(f"{name}={value}\n" for name, value in variables.items()),
     }
     for name, text in texts.items():
         statefile.write(directory / name, text.encode())

@@ -4,12 +4,15 @@ from dataclasses import replace
 
 import pytest
 
+from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import kindlayout
 from minik8s.cluster.planning import addonpods
 from minik8s.cluster.planning import kubeadm as layout
-from minik8s.cluster.planning.fullplan import full_plan
+from minik8s.cluster.planning.fullplan import components, full_plan
+from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers._kubeadm import addons, staticpods
+from minik8s.cluster.providers.compose import _files
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -66,6 +69,38 @@ def test_processes_leave_dns_and_volumes_to_the_pods(home, upstream):
     dns, storage = (obj["spec"]["template"]["spec"] for obj in objects if obj["kind"] == "Deployment")
     assert dns["dnsConfig"]["nameservers"] == [addonpods.NODE_RESOLVER]
     assert {"key": "only", "operator": "Exists"} in storage["tolerations"]
+
+
+KIND = {"name": "kind", "directory": "kind"}
+
+
+@pytest.mark.parametrize(
+    ("settings", "fields", "expected"),
+    [
+        ({"kind": KIND | {"host-paths": "node"}}, {"apiservers": 3, "etcd": 3}, ["--host-paths=node"]),
+        ({"kind": KIND | {"host-paths": "node"}}, {"bridged": False}, ["--host-paths=node"]),
+        ({"kind": KIND, "hosts": ["box.example"]}, {}, ["--host-paths=formerly-machine"]),
+        ({"kind": KIND}, {}, []),
+        ({}, {"bridged": False}, []),
+    ],
+    ids=["addons", "none", "of 0.7.0", "kubeadm layout", "not of kind"],
+)
+def test_a_kubelet_of_kind_that_sees_the_machine_keeps_host_paths_apart(home, settings, fields, expected):
+    spec = chosen(home, settings, **fields)
+    [kubelet] = [process for process in components(spec, home) if process.name == "kubelet-node-1"]
+    assert [flag for flag in kubelet.flags if flag.startswith("--host-paths")] == expected
+
+
+def test_a_kubelet_of_kind_under_compose_keeps_host_paths_apart(tmp_path):
+    _files.write(tmp_path, Spec("kind", settings={"kind": KIND | {"host-paths": "node"}, "compose": {}}))
+    assert "MK8S_HOST_PATHS=node" in (tmp_path / ".env").read_text().splitlines()
+    assert "--host-paths=${MK8S_HOST_PATHS:-machine}" in (tmp_path / "docker-compose.yml").read_text()
+
+
+def test_a_cluster_of_kind_refuses_upstreams_kubelet(home):
+    spec = chosen(home, {"kind": KIND, "upstream": {"kubelet": "/bin/true"}})
+    with pytest.raises(ClusterError, match="takes every hostPath from this machine"):
+        checks.preflight(spec, home)
 
 
 def test_upstreams_static_pods_name_only_files_that_they_mount(home):
