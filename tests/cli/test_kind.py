@@ -231,3 +231,24 @@ def test_a_workflow_from_the_action_to_delete(monkeypatch):
     assert not Home("chart-testing").exists()
     remaining = yaml.safe_load(Path("KUBECONFIG").read_text())
     assert {section: remaining[section] for section in REAL_KIND} == REAL_KIND
+
+
+@pytest.mark.cluster
+@pytest.mark.root
+@pytest.mark.binary("iptables")
+def test_a_pod_that_empties_its_host_path_leaves_the_machines_files(monkeypatch, tmp_path):
+    monkeypatch.setenv("MK8S_KIND_PODS", "addons")  # whose pods need our programs through hostPath volumes
+    Path("data").mkdir()
+    Path("data/report").touch()
+    container = {"name": "test", "image": "mk8s.local/host", "command": ["sh", "-c", "rm -f /data/*; touch /data/new"]}
+    container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    volume = {"name": "data", "hostPath": {"path": f"{tmp_path}/data"}}
+    spec = {"restartPolicy": "Never", "containers": [container], "volumes": [volume]}
+    Path("pod").write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "test"}, "spec": spec}))
+    try:
+        run(*commands.MK8S, "kind", "create", "cluster", "--name=own-files")
+        run(*commands.MK8S, "apply", "--filename=pod")
+        run(*commands.MK8S, "wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/test", "--timeout=2m")
+    finally:
+        run(*commands.MK8S, "kind", "delete", "cluster", "--name=own-files")
+    assert os.listdir("data") == ["report"]
