@@ -90,7 +90,7 @@ def test_a_project_with_packages_named_as_ours_starts_a_cluster_on_the_oldest_de
 
     home = {"MK8S_HOME": str(tmp_path / "home")}
     command = [python, "-m", "minik8s"]  # puts the project's own folder in front of everything installed
-    run([*command, "up", "--name", "beside"], cwd=project, **home)
+    run([*command, "up", "--name", "beside", "--runtime=native"], cwd=project, **home)
     try:
         nodes = run([*command, "get", "nodes", "--kubeconfig", str(tmp_path / "home/beside/kubeconfig")], cwd=project)
         assert " Ready " in nodes

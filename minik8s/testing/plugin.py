@@ -35,7 +35,7 @@ _MARKER_ARGUMENTS = (
     "kubernetes_version",
 )
 _MARKER = (
-    "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False, layout=None, "
+    "cluster(nodes=1, runtime=None, etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False, layout=None, "
     "provider=None, kubernetes_version=None): the configuration of this test's cluster fixture"
 )
 

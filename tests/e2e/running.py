@@ -168,7 +168,7 @@ def config_map(name: str) -> str:
 def deployment(name: str, replicas: int = 2, image: str = "mk8s.local/host") -> dict[str, Any]:
     """Return a Deployment whose pods serve their own name on port 8080."""
     serve = (
-        "cd ${TMPDIR:-/tmp}; mkdir -p www; cd www; hostname > index.html; "
+        "cd ${TMPDIR:-/tmp}; mkdir -p www; cd www; echo $HOSTNAME > index.html; "
         "if command -v python3 >/dev/null; then exec python3 -m http.server 8080; fi; "
         "exec busybox httpd -f -p 8080"
     )

@@ -7,7 +7,7 @@ from tests.waiting import eventually
 
 
 @pytest.mark.linux
-@pytest.mark.cluster(nodes=2)
+@pytest.mark.cluster(nodes=2, runtime="native")  # also without user namespaces
 def test_a_deployment_answers_behind_its_service(cluster, namespace, httpx_client):
     spec = {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}
     cluster.apply(
