@@ -19,7 +19,7 @@ from typing import Any
 from minik8s.componentbase import wait
 from minik8s.componentbase.host import trees
 from minik8s.kubelet import criapi
-from minik8s.kubelet.cri.native import devices, spec, usage
+from minik8s.kubelet.cri.native import devices, plain, spec, usage
 from minik8s.kubelet.cri.native.images import NativeImages, only_host_image
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.node import NodeState
@@ -121,7 +121,8 @@ class Containers:
         self._node.records.save_container(record)
 
     async def start(self, container_id: str) -> None:
-        record = self.get(container_id)
+        landlock = await self._landlock_rules(self.get(container_id))
+        record = self.get(container_id)  # it may have been removed meanwhile
         if record.state is not ContainerState.CREATED or record.id in self._shims:
             raise RuntimeServiceError(f"container {container_id[:12]} is {record.state.value}, not CONTAINER_CREATED")
         sandbox = self._sandboxes.get(record.sandbox_id)
@@ -153,6 +154,7 @@ class Containers:
             devices_limited=devices_limited,
             pod_files=self._sandboxes.pod_files(sandbox),
             hide=self._node.hide,
+            landlock=landlock,
             log_limits=self._node.log_limits,
             target=self._target_pid(record),
             siblings=[each.pid for each in self.in_sandbox(sandbox.id) if each.state is ContainerState.RUNNING],
@@ -169,6 +171,14 @@ class Containers:
             elif record.started_at:  # its program was found but refused, which counts as a crash, as under runc
                 return
             raise RuntimeServiceError(f"failed to start container: {error}")
+
+    async def _landlock_rules(self, record: ContainerRecord) -> list[tuple[str, int]]:
+        node = self._node
+        if self._sandboxes.get(record.sandbox_id).mode != "plain":
+            return []
+        directory = str(node.records.container_directory(record.id))
+        readonly = record.config.security.readonly_rootfs
+        return await asyncio.to_thread(plain.rules, directory, node.state_dir, node.hide, readonly=readonly)
 
     def _sum_cpu_shares(self, sandbox: Sandbox, *, resized: bool) -> None:
         """Set the CPU shares of the pod's cgroup to the sum over its containers that have not exited.

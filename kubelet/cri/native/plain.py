@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from pathlib import Path
 
-from minik8s.kubelet.cri.shim import landlock
+from minik8s.kubelet.cri.shim import landlock, private
 from minik8s.kubelet.images import host
 
 _KERNEL = ("/proc", "/sys")
@@ -36,26 +36,38 @@ def working_directory(requested: str, folder: str) -> str:
     return str(Path(folder, path.relative_to("/")))
 
 
-def rules(folder: str, hide: Sequence[str], *, readonly: bool) -> list[tuple[str, int]]:
-    """Return the launch spec's ``landlock``. ``hide`` names directories that the host image leaves out."""
-    hidden = [Path(path) for path in hide]
-    programs = [str(part) for directory in host.programs() for part in _without(Path(directory), hidden)]
+def rules(directory: str, state_directory: str, hide: Sequence[str], *, readonly: bool) -> list[tuple[str, int]]:
+    """Return the launch spec's ``landlock`` for the container in ``directory``. The first call may take seconds.
+
+    ``hide`` names directories that the host image leaves out, as it does the private files among the programs.
+    """
+    if not landlock.is_available():
+        return []
+    roots = host.programs()
+    # Elsewhere, the private files are another user's.
+    own = [*(root for root in roots if os.access(root, os.W_OK)), private.LOCAL]
+    hidden = {*hide, *private.find(own, host.listings_directory(state_directory))}
+    parents = {str(parent) for path in hidden for parent in Path(path).parents}
+    programs = [part for root in roots for part in _without(root, hidden, parents)]
     return [
+        *((path, landlock.LIST) for path in roots),
         *((path, landlock.READ) for path in (*programs, *_KERNEL)),
         *_rules_for_etc(host.fingerprint()),
         *((path, landlock.WRITE) for path in _DEVICES),
-        (folder, landlock.READ if readonly else landlock.WRITE),
+        (private_folder(directory), landlock.READ if readonly else landlock.WRITE),
     ]
 
 
-def _without(path: Path, hidden: list[Path]) -> Iterator[Path]:
+def _without(path: str, hidden: set[str], parents: set[str]) -> Iterator[str]:
     """Yield the largest parts of ``path`` that hold nothing hidden: a rule cannot have exceptions."""
-    if not any(each.is_relative_to(path) for each in hidden):
+    if path in hidden:
+        return
+    if path not in parents:
         yield path
-    elif path not in hidden and os.access(path, os.R_OK):
-        for child in path.iterdir():
+    elif os.access(path, os.R_OK):
+        for child in list(os.scandir(path)):
             if not child.is_symlink():
-                yield from _without(child, hidden)
+                yield from _without(child.path, hidden, parents)
 
 
 @lru_cache(1)

@@ -56,7 +56,7 @@ from minik8s.kubelet.cri.native.seccomp import ProfileError, compile_profile
 from minik8s.kubelet.cri.native.seccompdefault import default_profile
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.podfiles import read_profile
-from minik8s.kubelet.cri.shim import landlock, users
+from minik8s.kubelet.cri.shim import users
 from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.images.host import listings_directory
@@ -277,6 +277,7 @@ def container_spec(
     devices_limited: bool,
     pod_files: dict[str, str],
     hide: list[str],
+    landlock: list[tuple[str, int]],
     log_limits: criapi.LogLimits,
     target: int = 0,
     siblings: Sequence[int] = (),
@@ -295,7 +296,6 @@ def container_spec(
     capabilities = _capabilities(security, devices_limited)
     cwd = config.working_dir or image.working_dir
     folder = plain.private_folder(directory)
-    is_confined = sandbox.mode == "plain" and landlock.is_available()
     return {
         "directory": directory,
         "mode": sandbox.mode,
@@ -314,7 +314,7 @@ def container_spec(
         "listings": listings_directory(str(Path(directory).parents[1])) if image.programs else "",
         "hide": hide if image.is_host or image.on_host else [],
         "folder": folder,
-        "landlock": plain.rules(folder, hide, readonly=security.readonly_rootfs) if is_confined else [],
+        "landlock": landlock,
         "mounts": mounts,
         "devices": devices,
         "anonymous": anonymous,

@@ -9,12 +9,12 @@ import psutil
 import pytest
 
 from minik8s.kubelet.cri import connect, privileges
-from minik8s.kubelet.cri.native import plain as plain_files
 from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim import landlock, launch, users
 from minik8s.kubelet.criapi import ContainerState, LinuxResources, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.images import host
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.kubelet.cri.streams import collect, read_until
 
@@ -94,13 +94,17 @@ async def test_without_landlock_the_working_directory_is_still_private(plain, tm
     assert not (await plain.runtime.features()).confines_files
 
 
-def test_a_clusters_folder_among_the_programs_is_left_out(tmp_path, monkeypatch):
-    for name in ("bin", "local/lib", "local/mk8s/pki"):
-        (tmp_path / name).mkdir(parents=True)
-    (tmp_path / "link").symlink_to("local")
-    monkeypatch.setattr(plain_files.host, "programs", lambda: [str(tmp_path)])
-    paths = [Path(path) for path, _ in plain_files.rules("/folder", [f"{tmp_path}/local/mk8s"], readonly=False)]
-    assert {path for path in paths if path.is_relative_to(tmp_path)} == {tmp_path / "bin", tmp_path / "local/lib"}
+@needs_landlock
+async def test_private_files_and_a_clusters_folder_among_the_programs_are_left_out(plain, tmp_path, monkeypatch):
+    programs = tmp_path / "usr"
+    (programs / "mk8s").mkdir(parents=True)
+    for name, mode in {"public": 0o644, "private": 0o600, "mk8s/key": 0o644}.items():
+        (programs / name).write_text(name)
+        (programs / name).chmod(mode)
+    (programs / "link").symlink_to("mk8s")
+    monkeypatch.setattr(host, "programs", Mock(return_value=[*host.programs(), str(programs)]))
+    plain.runtime._node.hide.append(str(programs / "mk8s"))
+    assert await plain.output(await plain.sandbox(), f"cat {programs}/* {programs}/*/key 2>/dev/null") == "public"
 
 
 async def test_a_built_image_does_not_run_on_the_machines_files(plain, monkeypatch):
