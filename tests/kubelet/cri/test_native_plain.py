@@ -25,6 +25,7 @@ IDLE = "exec sleep 600"
 
 @pytest.fixture
 async def plain(tmp_path, monkeypatch):
+    monkeypatch.setattr(host, "listings_directory", lambda _: str(tmp_path.parent))  # /usr is searched only once
     monkeypatch.setattr(privileges, "detect", AsyncMock(return_value=("plain", "")))
     root_dir = str(tmp_path / "node")
     os.mkdir(root_dir)
