@@ -21,20 +21,34 @@ if TYPE_CHECKING:
     from typing import Any
 
 _WALL = 0x40000000  # for waitpid: also a child that sends no SIGCHLD
+_ownerless: list[int] = []
 
 
-def disown(trees: dict[str, int]) -> set[str]:
+def add_ownerless_namespace(spec: dict[str, Any]) -> None:
+    """Give a container's spec the path of the user namespace that :func:`disown` needs, if it can use one.
+
+    Call in the spawner, which makes it once and keeps it open.
+    """
+    if spec["mode"] != "root" or not spec["programs"] or not _can_overlay_mapped_mounts():
+        return
+    try:
+        if not _ownerless:
+            _ownerless.append(_namespace_without_owners())
+    except OSError:  # this machine has turned user namespaces off
+        return
+    spec["ownerless"] = f"/proc/{posix.readlink('/proc/self')}/fd/{_ownerless[0]}"
+
+
+def disown(spec: dict[str, Any], trees: dict[str, int]) -> set[str]:
     """Give the files of these detached mounts no owner, and return the paths of the mounts for which that works.
 
     Nobody has a capability over a file without an owner, so even root gets only what its mode gives to others. That
     also holds for files that appear later. It takes root, and a file system that can map ids, unlike overlayfs.
     """
     disowned: set[str] = set()
-    if not trees or not _can_overlay_mapped_mounts():
-        return disowned
     try:
-        users = _namespace_without_owners()
-    except OSError:  # this machine has turned user namespaces off
+        users = posix.open(spec["ownerless"], posix.O_RDONLY | posix.O_CLOEXEC)
+    except (KeyError, OSError):  # there is none, or the spawner has just ended
         return disowned
     for path, tree in trees.items():
         try:
@@ -58,7 +72,7 @@ def _namespace_without_owners() -> int:
     if not holder:
         try:
             ours.close()
-            theirs.send(posix.readlink(b"/proc/self"))  # /proc is of another PID namespace than ``holder``
+            theirs.send(posix.readlink(b"/proc/self"))  # /proc may be of another PID namespace than ``holder``
             theirs.recv(1)
         finally:
             posix._exit(0)

@@ -75,7 +75,7 @@ class Sources:
         if recursive:
             for tree in self.programs.values():
                 syscalls.make_readonly(tree, recursive=True)
-        self.disowned = programs.disown(self.programs) if spec["mode"] == "root" else set()
+        self.disowned = programs.disown(spec, self.programs)
         self.private = programs.private_paths(spec, self.disowned)
 
 

@@ -13,7 +13,7 @@ import _signal  # type: ignore[import-not-found]
 import _socket
 import posix
 
-from . import monitor, pause, syscalls, wire
+from . import monitor, pause, programs, syscalls, wire
 
 _OPEN_FILES = 1 << 20  # the kernel's default fs.nr_open, and what Docker's containers get
 
@@ -36,6 +36,8 @@ def main(fd: int) -> None:
         if packet is None:
             return
         message, fds = packet
+        if message["op"] == "monitor":
+            programs.add_ownerless_namespace(message["spec"])
         pid = posix.fork()
         if pid == 0:
             control.close()
