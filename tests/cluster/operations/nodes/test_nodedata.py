@@ -1,8 +1,12 @@
 """What ``node remove`` would delete, and so refuses without ``--force``."""
 
+from pathlib import Path
+from unittest.mock import Mock
+
 import pytest
 
 from minik8s.cluster.operations.nodes import nodedata
+from minik8s.cluster.providers.usage import Kind, Room, Usage, Use
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -56,3 +60,10 @@ def test_files_count_if_only_this_node_has_them(home, file, reported):
 )
 def test_pods_count_if_a_plain_drain_refuses_them(home, evicted, expected):
     assert nodedata.losses(home, "node-2", [evicted], []) == expected
+
+
+def test_under_compose_the_nodes_volumes_in_the_engine_count(home, monkeypatch):
+    uses = [Use(Kind.VOLUME, [Path(f"/pods/{node}/local-volumes/pvc-1")], "node-2") for node in ("node-2", "gone")]
+    usage = Usage("", Room(0, 0, 0, 0), [*uses, Use(Kind.LOGS, [Path("/pods/node-2/logs")], "node-2")])
+    monkeypatch.setattr(nodedata, "provider_of", lambda home: Mock(usage_elsewhere=lambda: usage))
+    assert nodedata.losses(home, "node-2", [], []) == ["the files in /pods/node-2/local-volumes/pvc-1"]
