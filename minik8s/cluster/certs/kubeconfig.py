@@ -180,7 +180,8 @@ def _require_own_entry(path: Path, document: dict[str, Any], ours: dict[str, Any
         if entry["name"] == ours["name"] and not shared:
             raise ClusterError(
                 f"{ours['name']} in {path} is another cluster, at {theirs.get('server')}, so this one was not merged. "
-                f"To replace it, first run: mk8s config delete-cluster {ours['name']} --kubeconfig {shlex.quote(str(path))}"
+                f"To replace it, first run: mk8s config delete-cluster {ours['name']} "
+                f"--kubeconfig {shlex.quote(str(path))}"
             )
 
 
