@@ -37,7 +37,7 @@ def refusal(tmp_path, monkeypatch, capsys):
         ("steps: []", "must be a list of at least one step"),
         ("steps:\n- delet: a/b", "f.yaml:2: steps[0].delet: unknown field; did you mean delete?"),
         ("steps:\n- delete: a/b\n  apply: a.yaml", "exactly one of apply, patch and delete"),
-        ("steps:\n- delete: a/b\n  delete: a/c", "f.yaml:3: duplicate key"),
+        ("steps:\n- delete: a/b\n  delete: a/c", "f.yaml: line 3: duplicate key"),
         ("steps:\n- delete: a/b\n- delete: a b", "f.yaml:3: steps[1].delete: must be KIND/NAME"),
         ("steps:\n- patch: a/b", "steps[0].with: must be a merge patch"),
         ("steps:\n- apply: gone.yaml", 'gone.yaml" does not exist'),

@@ -41,7 +41,7 @@ def loads(data: bytes, shape: Any) -> Any:
 
 
 def respelled(value: Any, shape: Any, earlier: Any = None) -> Any:
-    """Return a copy of a parsed value with the field names of ``shape``. ``earlier`` is what its field already holds."""
+    """Return a copy of a parsed value with the field names of ``shape``. ``earlier`` is its field's last value."""
     if isinstance(value, _Members | dict):
         members = value.items() if isinstance(value, dict) else value
         return _object(members, shape if isinstance(shape, dict) else {}, earlier if isinstance(earlier, dict) else {})
