@@ -19,6 +19,7 @@ from minik8s._images.references import Reference
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.pullcauses import CAUSE_ANNOTATION, PRESENT_ANNOTATION, PullCause
+from minik8s.componentbase.formats import gostructs
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _nodeview
 from minik8s.kubelet.container import failures
@@ -101,7 +102,7 @@ def _node_auths() -> dict[str, Any]:
     """Return the ``auths`` map of the node's first usable login file, such as ``/var/lib/kubelet/config.json``."""
     for path in _nodeview.login_files():
         try:
-            config = orjson.loads(path.read_bytes())
+            config = gostructs.loads(path.read_bytes(), gostructs.fields("auths"))
             return dict(config.get("auths", config))
         except FileNotFoundError:
             continue
