@@ -200,7 +200,7 @@ def test_an_exercise_that_needs_root_is_refused_without_it(course, learn, monkey
         ({"exercise.yaml": ""}, "must hold one mapping"),
         ({"exercise.yaml": VALID + "hint: [a]"}, "exercise.yaml:5: hint: unknown field; did you mean hints?"),
         ({"exercise.yaml": VALID + "hints: a"}, "exercise.yaml:5: hints: must be a valid list"),
-        ({"exercise.yaml": VALID + "task: again"}, "exercise.yaml:5: duplicate key"),
+        ({"exercise.yaml": VALID + "task: again"}, "exercise.yaml: line 5: duplicate key"),
         ({"exercise.yaml": VALID + "mistakes: [{run: a, sen: b}]"}, "did you mean seen?"),
         ({"exercise.yaml": VALID.replace("solution: 'true'\n", "")}, "solution is required"),
         ({"exercise.yaml": VALID}, "check.py is missing"),
