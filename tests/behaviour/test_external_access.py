@@ -148,6 +148,8 @@ def test_local_traffic_policy_keeps_the_client_ip_and_source_ranges_are_enforced
         cluster.kubectl("patch", "service", "prices", "-p", patch)
         if allowed:  # a relayed load balancer was pending meanwhile
             url = f"http://{address(cluster, 'service/prices')}:8080/api/prices"
+        elif differs(RELAYED_LOAD_BALANCERS):
+            cluster.wait_for("service/prices", lambda service: not service["status"]["loadBalancer"].get("ingress"))
         asked = ["curl", "--silent", "--max-time", "1", "--output", "/dev/null", url]
         cluster.wait_until(
             lambda asked=asked, allowed=allowed: (subprocess.run(asked).returncode == 0) == allowed, timeout=60
