@@ -10,6 +10,7 @@ No address is in two slices, because before v1.36 kube-proxy chooses between the
 import asyncio
 import contextlib
 import socket
+import subprocess
 import sys
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -122,6 +123,10 @@ async def _observe(network: Network, services: dict[str, Object]) -> dict[str, _
     await eventually_async(is_synced, "the proxy serves the objects", ignoring=(OSError,))
     if "web" not in services:
         return {}
+    # A call that reuses the source port of an earlier script's unanswered one would share its fate.
+    await asyncio.to_thread(
+        subprocess.run, [*network.command_prefix, "conntrack", "-F"], check=True, capture_output=True
+    )
     spec = services["web"]["spec"]
     places = {"cluster IP": (spec["clusterIP"], 80), "external IP": (_EXTERNAL_IP, 80), "balancer": (_BALANCER_IP, 80)}
     if node_port := spec["ports"][0].get("nodePort"):
