@@ -193,4 +193,4 @@ def _detail(check: str, host: hostchecks.Host) -> str:
     if check == "iptables" and host.spec.nftables:
         return ": not needed, because the kernel's nftables takes its place"
     tables = firewall.active() if check == "firewall" and has_root() else []
-    return f": up lets the cluster's bridge through ({', '.join(tables)}), and down undoes it" if tables else ""
+    return f": up opens it for the cluster's own ports ({', '.join(tables)}), and down undoes it" if tables else ""
