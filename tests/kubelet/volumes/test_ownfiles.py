@@ -48,10 +48,11 @@ async def test_only_the_directories_of_every_node_exist(tmp_path: Path, mine: Pa
 
 
 async def test_extra_mounts_reach_the_machine_also_through_a_parent(tmp_path: Path, mine: Path) -> None:
-    harness = own(tmp_path, NodeMount("/data/in", str(mine)), NodeMount("/var/run/notes", str(mine / "notes")))
+    harness = own(tmp_path, NodeMount("/var/run/notes", str(mine / "notes")))
     assert await source(harness, "/var/run/notes", kind="File") == mine / "notes"
-    found = await mounted(own(tmp_path, NodeMount("/data/in", str(mine), readonly=True)), "/data")
-    assert (found["/host/data/in"].host_path, found["/host/data/in"].readonly) == (str(mine), True)
+    data = f"{tmp_path}/data"
+    inner = (await mounted(own(tmp_path, NodeMount(f"{data}/in", str(mine), readonly=True)), data))[f"/host{data}/in"]
+    assert (inner.host_path, inner.readonly) == (str(mine), True)
 
 
 async def test_root_has_nothing_of_the_machine_to_write_to_but_the_kernel(tmp_path: Path, monkeypatch) -> None:
@@ -70,20 +71,21 @@ async def test_the_machines_programs_and_settings_are_read_only(tmp_path: Path, 
     assert (mount.host_path, mount.readonly) == (path, True)
 
 
-async def test_new_path_among_the_machines_settings_is_the_nodes(tmp_path: Path) -> None:
-    [mount] = (await mounted(own(tmp_path), "/etc/new-in-test")).values()
-    assert (mount.host_path, mount.readonly) == (f"{tmp_path}/node/host-paths/etc/new-in-test", False)
+def test_new_path_among_the_machines_settings_is_the_nodes(tmp_path: Path) -> None:
+    files = own(tmp_path).volumes.claims.host
+    assert files.place("/etc/new-in-test", "") == tmp_path / "node/host-paths/etc/new-in-test"
+    assert not files.readonly("/etc/new-in-test")
 
 
 @pytest.mark.parametrize("up", ["", "/".join([".."] * 30)], ids=["absolute", "relative"])
 async def test_symlink_that_a_pod_left_stays_on_the_node(tmp_path: Path, mine: Path, up: str) -> None:
     harness = own(tmp_path)
-    data = await source(harness, "/data")
+    data = await source(harness, tmp_path / "data")
     (data / "current").symlink_to(f"{up}{mine}")
     (data / "loop").symlink_to("loop")
-    assert await source(harness, "/data/current") == Path(f"{tmp_path}/node/host-paths{mine}")
+    assert await source(harness, tmp_path / "data/current") == Path(f"{tmp_path}/node/host-paths{mine}")
     with pytest.raises(VolumeFailure, match="symbolic links"):
-        await source(harness, "/data/loop")
+        await source(harness, tmp_path / "data/loop")
 
 
 async def test_data_that_an_earlier_release_left_on_the_machine_must_be_copied(tmp_path: Path, mine: Path) -> None:
