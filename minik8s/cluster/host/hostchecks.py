@@ -78,7 +78,7 @@ def _user_namespaces(host: Host) -> Finding | None:
     if os.access("/var/run/docker.sock", os.W_OK):
         fixes.append("or use Docker: --provider compose")
     if is_refused:
-        fixes.append("or go without: --nodes 0 (API only), --runtime native (plain processes)")
+        fixes.append("or go without: mk8s up --nodes 0 (API only), mk8s up --runtime native (plain processes)")
     return Finding(cause, lost, "\n       ".join(fixes), is_refused, commands, brief=brief)
 
 
