@@ -1,7 +1,7 @@
 """Copies images to and from CRI-O's storage with skopeo, because neither the CRI nor CRI-O has a call for that.
 
-CRI-O shows a loaded image exactly like a pulled one. So each gets a second tag, its *mark*, which callers never see.
-A marked image is pinned while it has a name, and can be freed once a newer image has taken the name.
+Root's Podman shares that storage, and CRI-O shows its images exactly like ours. So an image that a load adds gets a
+second tag, its *mark*, which callers never see. Only a marked image is freed, once a newer one has taken its name.
 """
 
 import asyncio
@@ -23,10 +23,9 @@ _CONFIG_SECONDS = 120.0
 
 
 def without_marks(image: Image) -> Image:
-    """Return an image as callers see it: without its marks, and pinned if it was loaded and still has a name."""
+    """Return an image as callers see it: without its marks, and pinned unless it is ours and replaced."""
     tags = [tag for tag in image.repo_tags if not _MARK.fullmatch(tag)]
-    is_loaded = bool(tags) and tags != image.repo_tags
-    return dataclasses.replace(image, repo_tags=tags, pinned=image.pinned or is_loaded)
+    return dataclasses.replace(image, repo_tags=tags, pinned=image.pinned or not is_replaced(image))
 
 
 def names(image: Image) -> list[str]:

@@ -57,7 +57,9 @@ class RemoteImages:
         return [messages.image(image) for image in (await self._connection.call(pb.ListImagesRequest())).images]
 
     async def list_images(self) -> list[Image]:
-        images = [_crio.without_marks(image) for image in await self._list_with_marks()]
+        images = await self._list_with_marks()
+        if await self.is_crio():
+            return list(map(_crio.without_marks, images))
         for image in images:
             is_ours = any(tag.startswith(OURS) for tag in image.repo_tags)
             is_imported = bool(image.repo_tags) and not image.repo_digests  # so it may not exist in any registry
@@ -80,7 +82,10 @@ class RemoteImages:
 
     async def _look_up(self, image: str) -> Image | None:
         response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image)))
-        return _crio.without_marks(messages.image(response.image)) if response.HasField("image") else None
+        if not response.HasField("image"):
+            return None
+        found = messages.image(response.image)
+        return _crio.without_marks(found) if await self.is_crio() else found
 
     async def own_program_paths(self, image: Image) -> list[str] | None:
         """Decide whether containers of ``image`` need the host's program directories (such as ``/usr``) bind-mounted,
@@ -111,7 +116,7 @@ class RemoteImages:
         )
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
-        """Pull an image and return its id. An image that thereby loses its last tag is removed."""
+        """Pull an image and return its id. One that thereby loses its last tag is removed, except from CRI-O."""
         if image.startswith(OURS):
             local = await self.image_status(image)
             if local is None:
@@ -127,7 +132,7 @@ class RemoteImages:
             if "not found" in str(error):  # containerd has no code for it
                 raise ImageNotFound(str(error)) from None
             raise
-        if before is not None and before.repo_tags and before.id != image_id:
+        if before is not None and before.repo_tags and before.id != image_id and not await self.is_crio():
             await self._free_replaced(before.id)
         return image_id
 
@@ -202,7 +207,8 @@ class RemoteImages:
 
     async def load_into_crio(self, directory: str, tags: list[str], image_id: str) -> None:
         """Load an image in skopeo's ``dir`` format under these full names, and free those that loads have replaced."""
-        await _crio.copy_in(self._connection.path, f"dir:{directory}", tags, image_id)
+        is_new = all(image.id != image_id for image in await self._list_with_marks())
+        await _crio.copy_in(self._connection.path, f"dir:{directory}", tags, image_id if is_new else "")
         image = await self._look_up(tags[0])
         if image is None or image.id != image_id:
             raise RuntimeServiceError(f"skopeo copied {tags[0]}, but CRI-O does not show it")

@@ -4,12 +4,15 @@ import asyncio
 import shutil
 import tempfile
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from minik8s.cluster.host import hostchecks
+from minik8s.kubelet.cri.remote import _crio
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.images import PAUSE, RemoteImages
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import hostimage
 from tests.imagecommand import main
 from tests.kubelet.cri.crio_images import serving
@@ -71,6 +74,30 @@ def test_a_replaced_image_is_freed_once_no_container_uses_it(crio):
     crio.in_use = set()
     assert load(crio, layout(versions[2]), "--tag=app:1") == 0
     assert [stored["id"] for stored in crio.stored()] == ids[2:]
+
+
+def podman_builds(crio, built, name):
+    """Put an image into the storage, as root's Podman does."""
+    (crio.folder / "theirs").write_bytes(packed(docker_files((built, [name]))))
+    asyncio.run(_crio.copy_in(crio.endpoint.removeprefix("unix://"), f"docker-archive:{crio.folder}/theirs", [name]))
+
+
+def test_an_image_of_podman_is_no_garbage_even_after_it_was_loaded_and_replaced(crio):
+    theirs = image("theirs")
+    podman_builds(crio, theirs, APP)
+    assert [each.pinned for each in call(crio, "list_images")] == [True]
+    for version in (theirs, image("ours")):
+        assert load(crio, layout(version), "--tag=app:1") == 0
+    assert [each.pinned for each in call(crio, "list_images")] == [True, True]
+
+
+@pytest.mark.parametrize(("runtime", "removed"), [("cri-o", 0), ("containerd", 1)])
+async def test_a_pull_leaves_the_image_that_had_the_name_to_podman(runtime, removed):
+    images = RemoteImages(AsyncMock(**{"call.return_value": Mock(runtime_name=runtime, image_ref="new")}))
+    images._image_status = AsyncMock(side_effect=[Image("old", [APP], [], 1), Image("old", [], [], 1)])
+    images.remove_image = AsyncMock()
+    assert await images.pull_image(APP) == "new"
+    assert images.remove_image.await_count == removed
 
 
 def test_an_image_is_removed_with_its_last_name(crio):
