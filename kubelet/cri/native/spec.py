@@ -20,6 +20,7 @@ A launch spec holds only builtin types, because it is sent with ``marshal``. The
     hide                paths to hide from the container
     folder              the private folder of a plain process, which is its home and temporary directory
     landlock            (path, rights) for all that a plain process may use; empty if it is not confined
+    confine_signals     whether a plain process may signal only its own container
     mounts              (source, target, read-only, propagation, volume) tuples; a non-empty volume is a
                         directory that the source may not leave
     devices             (the node's device, name below /dev) for each device node to create
@@ -58,6 +59,7 @@ from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.shim import users
 from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
+from minik8s.kubelet.cri.shim.landlock import has_scopes
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.images.host import listings_directory
 
@@ -315,6 +317,7 @@ def container_spec(
         "hide": hide if image.is_host or image.on_host else [],
         "folder": folder,
         "landlock": landlock,
+        "confine_signals": bool(landlock) and pod.pid is NamespaceMode.CONTAINER and not config.target and has_scopes(),
         "mounts": mounts,
         "devices": devices,
         "anonymous": anonymous,

@@ -16,6 +16,7 @@ _READ_FILE = 1 << 2
 _READ_DIR = 1 << 3
 _MAKE_CHAR = 1 << 6
 _MAKE_BLOCK = 1 << 11
+_REFER = 1 << 13
 _TRUNCATE = 1 << 14
 _IOCTL_DEV = 1 << 15
 _RESOLVE_UNIX = 1 << 16
@@ -23,6 +24,8 @@ _RESOLVE_UNIX = 1 << 16
 _OF_FILES = _EXECUTE | _WRITE_FILE | _READ_FILE | _TRUNCATE | _IOCTL_DEV | _RESOLVE_UNIX
 #: A version of Landlock -> the number of rights that it knows.
 _RIGHTS_SINCE = {1: 13, 2: 14, 3: 15, 5: 16, 9: 17}
+_SCOPE_SIGNAL = 1 << 1
+_SCOPES_SINCE = 6
 
 LIST = _READ_DIR
 READ = _EXECUTE | _READ_FILE | _READ_DIR
@@ -38,11 +41,26 @@ def is_available() -> bool:
     return True
 
 
+def has_scopes() -> bool:
+    """Return whether Landlock can confine signals too (Linux 6.12)."""
+    return is_available() and syscalls.landlock_version() >= _SCOPES_SINCE
+
+
+def confine_signals() -> None:
+    """Let this process and all that it starts signal only each other, also after :func:`confine`. Raises OSError."""
+    # Every ruleset forbids moving a file to another directory, unless a rule allows it.
+    _restrict([("/", _REFER)], _REFER, _SCOPE_SIGNAL)
+
+
 def confine(rules: list[tuple[str, int]]) -> None:
     """Forbid every access to files but these: a path, and the rights at and below it. Raises OSError."""
     version = syscalls.landlock_version()
     known = (1 << max(count for since, count in _RIGHTS_SINCE.items() if since <= version)) - 1
-    ruleset = syscalls.landlock_create_ruleset(known)
+    _restrict(rules, known)
+
+
+def _restrict(rules: list[tuple[str, int]], known: int, scopes: int = 0) -> None:
+    ruleset = syscalls.landlock_create_ruleset(known, scopes)
     for path, rights in rules:
         try:
             fd = posix.open(path, paths.O_PATH | posix.O_CLOEXEC)

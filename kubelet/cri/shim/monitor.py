@@ -33,7 +33,7 @@ import posix
 import select
 import time
 
-from . import handshake, launch, processes, subids, syscalls, wire
+from . import handshake, landlock, launch, processes, subids, syscalls, wire
 from .execs import Execs
 from .log import LogFile
 
@@ -485,6 +485,8 @@ def main(spec: dict[str, Any], control: _socket.socket) -> NoReturn:
         null = posix.open("/dev/null", posix.O_RDWR | posix.O_CLOEXEC)
         for fd in (0, 1, 2):
             posix.dup2(null, fd)
+        if spec["confine_signals"]:  # here, so that an exec or a hook can still signal the container
+            landlock.confine_signals()
         Monitor(spec, control).run()
     except BaseException as error:
         code = 1

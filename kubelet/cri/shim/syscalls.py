@@ -274,9 +274,9 @@ def landlock_version() -> int:
     return _check(result, "landlock_create_ruleset")
 
 
-def landlock_create_ruleset(rights: int) -> int:
+def landlock_create_ruleset(rights: int, scopes: int = 0) -> int:
     """Return the descriptor of a new ruleset, which denies these rights to files unless a rule grants them."""
-    handled = ctypes.c_uint64(rights)  # the first field of struct landlock_ruleset_attr
+    handled = (ctypes.c_uint64 * 3)(rights, 0, scopes)  # struct landlock_ruleset_attr; older kernels accept zeros
     result = _call(_SYS_LANDLOCK_CREATE_RULESET, ctypes.addressof(handled), ctypes.sizeof(handled), 0)
     return _check(result, "landlock_create_ruleset")
 

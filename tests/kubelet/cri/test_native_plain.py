@@ -13,7 +13,7 @@ from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim import landlock, launch, users
-from minik8s.kubelet.criapi import ContainerState, LinuxResources, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import ContainerState, LinuxResources, NamespaceMode, RuntimeServiceError, SecurityContext
 from minik8s.kubelet.images import host
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.kubelet.cri.streams import collect, read_until
@@ -81,6 +81,19 @@ async def test_a_container_and_its_execs_read_the_image_and_write_only_to_their_
     container = await plain.run(sandbox, IDLE, **fields)
     assert (await plain.shell(container, ATTEMPTS)).splitlines() == allowed
     assert {path.name: path.read_text() for path in mine.iterdir()} == {"notes": "mine"}
+
+
+@pytest.mark.skipif("not landlock.has_scopes()", reason="the kernel's Landlock does not confine signals")
+async def test_a_container_and_its_execs_signal_only_each_other_unless_the_pod_shares_processes(plain):
+    attempt = f"kill -0 {os.getpid()} 2>/dev/null && echo reached || echo refused"
+    sandbox = await plain.sandbox()
+    assert await plain.output(sandbox, attempt, "first") == "refused"
+    container = await plain.run(sandbox, IDLE)
+    assert await plain.shell(container, attempt) == "refused"
+    await plain.shell(container, "cd; mkdir folder; touch file; ln file folder")  # mv would fall back on a copy
+    await plain.let_it_end(container, f"kill {plain.runtime._node.records.containers[container].pid}")
+    assert (await plain.ended(container)).exit_code == 128 + signal.SIGTERM
+    assert await plain.output(await plain.sandbox("shared", pid=NamespaceMode.POD), attempt) == "reached"
 
 
 @needs_landlock
