@@ -1,5 +1,6 @@
 """The audit log backend: a file with one event per line, rotated by size. Upstream: ``plugin/pkg/audit/log``."""
 
+import re
 import sys
 import time
 from pathlib import Path
@@ -9,6 +10,7 @@ from minik8s.componentbase.world import current_world
 
 _MIB = 1 << 20
 _DAY = 86_400
+_TIMESTAMP = r"-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}"
 
 
 class LogFile:
@@ -29,7 +31,7 @@ class LogFile:
     def write(self, line: bytes) -> None:
         """Append one event and flush it, so that it survives if the process is killed."""
         is_full = self._size and self._size + len(line) > self._limit
-        if is_full and self._file is not sys.stdout.buffer:
+        if is_full and self._file is not sys.stdout.buffer and not self._path.is_char_device():
             self._rotate()
         self._file.write(line)
         self._file.flush()
@@ -42,7 +44,8 @@ class LogFile:
     def _open(self) -> BinaryIO:
         self._path.parent.mkdir(parents=True, exist_ok=True)
         file = self._path.open("ab")
-        self._path.chmod(0o600)  # it may contain Secrets
+        if not self._path.is_char_device():  # such as /dev/null, which is the machine's
+            self._path.chmod(0o600)  # it may contain Secrets
         self._size = file.tell()
         return file
 
@@ -55,8 +58,9 @@ class LogFile:
         self._remove_old_backups(now)
 
     def _remove_old_backups(self, now: float) -> None:
+        backup = re.compile(re.escape(self._path.stem) + _TIMESTAMP + re.escape(self._path.suffix))
         newest_first = sorted(
-            self._path.parent.glob(f"{self._path.stem}-????-??-??T*{self._path.suffix}"), reverse=True
+            (path for path in self._path.parent.iterdir() if backup.fullmatch(path.name)), reverse=True
         )
         for index, path in enumerate(newest_first):
             is_expired = self._days and path.stat().st_mtime < now - self._days * _DAY
