@@ -215,10 +215,11 @@ def restore(flags: argparse.Namespace) -> None:
         raise RestoreError(
             f"--initial-cluster does not list {flags.initial_advertise_peer_urls} for the member {flags.name!r}"
         )
+    created = data_dir / "member" if data_dir.exists() else data_dir
     try:
         _create_data_dir(flags, data_dir, cluster)
     except BaseException:
-        shutil.rmtree(data_dir, ignore_errors=True)  # a partial data directory would look complete
+        shutil.rmtree(created, ignore_errors=True)  # a partial data directory would look complete
         raise
 
 
