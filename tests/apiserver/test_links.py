@@ -12,6 +12,7 @@ import pytest
 
 from minik8s.apiserver.handlers.subresources import pages
 from minik8s.apiserver.handlers.subresources.links import MAX_TAG, Links, Rewriter
+from minik8s.componentbase.net.httpstream import HttpError
 
 PREFIX = "/api/v1/namespaces/default/services/web/proxy"
 LINKS = Links(PREFIX, "10.1.2.3:8080", "localhost:8001")
@@ -147,10 +148,19 @@ async def test_pages_that_cannot_be_rewritten_pass_through_unchanged() -> None:
     page = b"<a href='/x'>"
     for body, encoding in (
         (b"not gzip", "gzip"),
-        (gzip.compress(page)[:-5], "gzip"),
         (page, "br"),
         (b"", "gzip"),
-        (gzip.compress(page + bytes(pages.MAX_UNPACKED)), "gzip"),
-        (gzip.compress(page + os.urandom(pages.MAX_PACKED), 1), "gzip"),
     ):
         assert await passed(body, encoding) == body
+
+
+@pytest.mark.parametrize("filler", [bytes(5 << 20), os.urandom(150_000).hex().encode() * 2], ids=["unpacked", "packed"])
+async def test_a_large_compressed_page_is_rewritten_to_its_end(filler: bytes) -> None:
+    body = gzip.compress(filler, 1) + gzip.compress(b"<a href='/x'>")
+    assert gzip.decompress(await passed(body, "gzip")) == filler + f"<a href='{PREFIX}/x'>".encode()
+
+
+@pytest.mark.parametrize("body", [gzip.compress(b"page")[:-5], gzip.compress(b"page") + b"rubbish"], ids=["cut", "bad"])
+async def test_a_broken_compressed_page_does_not_end_as_a_whole_one(body: bytes) -> None:
+    with pytest.raises(HttpError):
+        await passed(body, "gzip")

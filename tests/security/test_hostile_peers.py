@@ -14,7 +14,6 @@ from typing import Any
 
 import pytest
 
-from minik8s.apiserver.handlers.subresources.pages import MAX_PACKED
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.apiserver.manifests import pod
 
@@ -147,10 +146,9 @@ def test_endless_http_chunk_from_a_pod_is_streamed_not_buffered(victim: Victim) 
         assert victim.get(PROXY)[1] >= SENT
 
 
-def test_compressed_response_is_not_fully_decompressed(victim: Victim) -> None:
+def test_compressed_response_is_never_held_unpacked(victim: Victim) -> None:
     packer = zlib.compressobj(9, wbits=31)
     page = b"".join([*(packer.compress(bytes(MB)) for _ in range(SENT // MB)), packer.flush()])
-    assert len(page) < MAX_PACKED, "so small that it is looked into"
 
     def answer(connection: socket.socket) -> None:
         head = f"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\nContent-Encoding: gzip\r\nContent-Length: {len(page)}\r\n\r\n"
@@ -158,7 +156,7 @@ def test_compressed_response_is_not_fully_decompressed(victim: Victim) -> None:
 
     victim.peer.answer = answer
     with victim.holding_little():
-        assert victim.get(PROXY)[1] == len(page)
+        assert len(page) // 2 < victim.get(PROXY)[1] < 2 * len(page)
 
 
 @pytest.mark.parametrize("upgrade", ["", "Connection: Upgrade\r\nUpgrade: x\r\n"], ids=["answer", "tunnel"])
