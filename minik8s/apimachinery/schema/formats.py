@@ -27,9 +27,12 @@ def canonical_time(text: str) -> str:
 
 
 def canonical_micro_time(text: str) -> str:
-    """Canonicalize a ``metav1.MicroTime`` to UTC with six fractional digits."""
-    moment, fraction = _parse(text, "2006-01-02T15:04:05.000000Z07:00")
-    return f"{moment[:-1]}.{(fraction + '000000')[:6]}Z"
+    """Canonicalize a ``metav1.MicroTime`` to UTC. Raises ValueError unless it has exactly six fractional digits."""
+    layout = "2006-01-02T15:04:05.000000Z07:00"
+    moment, fraction = _parse(text, layout)
+    if len(fraction) != 6:
+        raise ValueError(f"{_error_message(text, layout)}: write exactly six fractional digits")
+    return f"{moment[:-1]}.{fraction}Z"
 
 
 def _parse(text: str, layout: str) -> tuple[str, str]:

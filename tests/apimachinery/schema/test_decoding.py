@@ -171,7 +171,7 @@ def test_times_and_quantities_get_their_canonical_form() -> None:
     decoded = decode_object(obj, DEPLOYMENT).obj
     assert decoded["metadata"]["creationTimestamp"] == "2024-01-01T00:00:00Z"
     assert decoded["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["memory"] == "1Gi"
-    lease = {"spec": {"renewTime": "2024-01-01T00:00:00.5Z"}}
+    lease = {"spec": {"renewTime": "2024-01-01T01:00:00.500000+01:00"}}
     assert (
         decode_object(lease, row("coordination.k8s.io/v1", "Lease")).obj["spec"]["renewTime"]
         == "2024-01-01T00:00:00.500000Z"

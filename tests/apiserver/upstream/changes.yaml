@@ -51,8 +51,6 @@
   question: '^users: (nobody|a password|an empty token|rubbish) asks for .*(pods|metrics)$|^users: an admin asks as a group alone$'
 - why: ours, addresses at loopback are taken, since pods are there without root
   question: '"127.0.0.1"'
-- why: ours, a lease may be renewed at a whole second
-  question: '^leases: \w+ spec/renewTime'
 - why: ours, the HTTP parser knows the methods that there are
   question: ': BREW '
 - why: ours, a dry run refuses a node port that the real write would refuse
