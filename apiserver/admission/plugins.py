@@ -23,6 +23,7 @@ from minik8s.apiserver.admission.externalips import DenyServiceExternalIPs
 from minik8s.apiserver.admission.ingresses import DefaultIngressClass
 from minik8s.apiserver.admission.limitranger import LimitRanger
 from minik8s.apiserver.admission.lister import Lister
+from minik8s.apiserver.admission.loopbackendpoints import RefuseLoopbackEndpoints, is_loopback
 from minik8s.apiserver.admission.namespaces import NamespaceLifecycle
 from minik8s.apiserver.admission.networkpolicies import RefuseNetworkPolicies
 from minik8s.apiserver.admission.noderestriction import NodeRestriction
@@ -83,6 +84,8 @@ def plugins(context: Context) -> list[Plugin]:
     chain += [AdminAccess(Lister(context.endpoint("", "namespaces").cache)), ClaimStatus(context.authorizer)]
     if context.options.refuse_network_policies:
         chain.append(RefuseNetworkPolicies())
+    if not is_loopback(context.options.advertise_address):
+        chain.append(RefuseLoopbackEndpoints(Lister(context.endpoint("", "nodes").cache)))
     if context.authorizer.uses_roles:
         chain.append(Escalation(context.authorizer))
     return [*chain, ParamAuthorization(context)]

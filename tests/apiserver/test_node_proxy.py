@@ -90,3 +90,26 @@ async def test_the_proxy_never_leads_into_an_api_server(api: Api, server: ApiSer
     response = await api.http.get(f"{proxy}/api/v1/nodes")
     await api.http.delete("/api/v1/nodes/mirror")
     assert (response.status_code, response.json()["message"]) == (400, "address not allowed")
+
+
+@pytest.mark.usefixtures("server")
+async def test_loopback_endpoints_are_refused_unless_their_node_is_there(networked_api: Api) -> None:
+    api = networked_api
+    await register(api, "hollow", "127.0.0.1", 1)
+    await register(api, "real", "192.0.2.7", 1)
+    for node, code in ({}, 422), ({"nodeName": "real"}, 422), ({"nodeName": "hollow"}, 201):
+        subsets = [{"notReadyAddresses": [{"ip": "127.0.0.1", **node}]}]
+        endpoints = [{"addresses": ["::1"], **node}]
+        for path, body in {
+            "/api/v1/namespaces/default/endpoints": {"subsets": subsets},
+            "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices": {
+                "addressType": "IPv6",
+                "endpoints": endpoints,
+            },
+        }.items():
+            answer = await api.http.post(path, json={"metadata": {"name": "local"}, **body})
+            assert answer.status_code == code, answer.text
+            assert ("loopback range" in answer.text) == (code == 422)
+    await register(api, "hollow", "192.0.2.8", 1)
+    changed = await api.patch("/api/v1/namespaces/default/endpoints/local", {"metadata": {"labels": {"a": "b"}}})
+    assert changed["subsets"] == subsets, "what is stored can still be changed"

@@ -337,8 +337,8 @@ def _validate_subset(subset: Object, path: str) -> list[FieldError]:
 
 
 def validate_endpoint_ip(address: str, path: str) -> list[FieldError]:
-    """Validate an endpoint's IP. Unlike upstream, loopback addresses are allowed, because rootless pods and API servers
-    use them.
+    """Validate an endpoint's IP. Loopback addresses are left to ``admission.loopbackendpoints``, since some clusters
+    need them.
     """
     errors = validate_ip(address, path)
     if errors or ipaddress.ip_address(address).is_loopback:

@@ -1,0 +1,66 @@
+"""Refuses loopback addresses in Endpoints and EndpointSlices, as upstream's validation does.
+
+The plugin is left out where nodes reach the API server on loopback: they share the machine's network, and their pods
+have such addresses. Elsewhere, only a ``hostNetwork`` pod of a hollow node has one.
+"""
+
+import ipaddress
+from collections.abc import Iterator
+
+from minik8s.apimachinery import errors
+from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission.lister import Lister
+
+_REFUSAL = "may not be in the loopback range (127.0.0.0/8, ::1/128): for this machine, see host.minik8s.internal"
+
+
+def is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False
+
+
+class RefuseLoopbackEndpoints(Plugin):
+    """An object may keep the addresses with which it is stored."""
+
+    handles = frozenset({"CREATE", "UPDATE"})
+    resources = frozenset({"endpoints", "endpointslices"})
+
+    def __init__(self, nodes: Lister) -> None:
+        self._nodes = nodes
+
+    async def validate(self, attributes: Attributes) -> None:
+        if attributes.resource.group not in ("", "discovery.k8s.io"):
+            return
+        stored = {address for _, address, _ in _loopback_addresses(attributes.old or {})}
+        field_errors = [
+            errors.invalid_value(path, address, _REFUSAL)
+            for path, address, node in _loopback_addresses(attributes.obj or {})
+            if address not in stored and not self._is_on_loopback(node)
+        ]
+        if field_errors:
+            raise errors.invalid(attributes.resource, attributes.name, field_errors)
+
+    def _is_on_loopback(self, node: str) -> bool:
+        status = (self._nodes.get(node) or {}).get("status") or {}
+        return any(is_loopback(entry.get("address", "")) for entry in status.get("addresses") or ())
+
+
+def _loopback_addresses(obj: Object) -> Iterator[tuple[str, str, str]]:
+    """Yield the field path, the address and the node's name for each."""
+    for i, subset in enumerate(obj.get("subsets") or ()):
+        for field in ("addresses", "notReadyAddresses"):
+            for j, entry in enumerate(subset.get(field) or ()):
+                if _may_be_loopback(address := entry.get("ip", "")) and is_loopback(address):
+                    yield f"subsets[{i}].{field}[{j}].ip", address, entry.get("nodeName", "")
+    for i, endpoint in enumerate(obj.get("endpoints") or () if obj.get("addressType") != "FQDN" else ()):
+        for j, address in enumerate(endpoint.get("addresses") or ()):
+            if _may_be_loopback(address) and is_loopback(address):
+                yield f"endpoints[{i}].addresses[{j}]", address, endpoint.get("nodeName", "")
+
+
+def _may_be_loopback(address: str) -> bool:
+    """Rule out most of a large Service's addresses without parsing them."""
+    return address.startswith(("127.", "0", ":"))
