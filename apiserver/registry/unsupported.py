@@ -93,7 +93,7 @@ TABLE = (
     Row(
         "CSIDriverSpec",
         "nodeAllocatableUpdatePeriodSeconds",
-        "a node's volume limit is read only when the driver registers",
+        "the limit is read at this period, but not when an attachment fails for it; that pod keeps waiting",
     ),
     Row("VolumeAttachmentSource", "inlineVolumeSpec", "in-tree volumes are not migrated to CSI drivers"),
     # Status

@@ -30,7 +30,7 @@ class Driver:
         self._connection = PluginConnection(socket)
 
     async def get_node_info(self) -> NodeInfo:
-        """Fetch the driver's capabilities and return its node info. Call once, before any other method."""
+        """Fetch the driver's capabilities and return its node info. Call before any other method."""
         response = await self._call(
             "GetCapabilities", csi.NodeGetCapabilitiesRequest(), csi.NodeGetCapabilitiesResponse
         )

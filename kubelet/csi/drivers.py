@@ -1,5 +1,6 @@
 """Tracks the CSI drivers registered on this node and mirrors them into the CSINode."""
 
+import asyncio
 import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
@@ -17,6 +18,9 @@ if TYPE_CHECKING:  # import grpc only on nodes that have a driver
     from minik8s.kubelet.csi.client import Driver
 
 log = logging.getLogger(__name__)
+
+#: The shortest ``nodeAllocatableUpdatePeriodSeconds``, and how soon a change of it is noticed.
+_TICK_SECONDS = 10
 
 
 class Registered(NamedTuple):
@@ -41,12 +45,14 @@ class RegistrationHandler:
         on_registered: Callable[[], None],
     ) -> None:
         self._csi_nodes = client.resource("storage.k8s.io/v1", "csinodes")
+        self._csi_drivers = client.resource("storage.k8s.io/v1", "csidrivers")
         self._nodes: ResourceClient[v1.Node] = client.resource("v1", "nodes")
         self._layout = layout
         self._host = host
         self._node = node
         self._on_registered = on_registered
         self._registered: dict[str, Registered] = {}
+        self._updaters: dict[str, asyncio.Task[None]] = {}
 
     def has(self, name: str) -> bool:
         return name in self._registered
@@ -64,6 +70,36 @@ class RegistrationHandler:
         log.info("CSI driver %s is registered", info.name)
         self._on_registered()
 
+    async def _update_limit(self, name: str, driver: "Driver") -> None:
+        """Read a driver's volume limit again as often as its CSIDriver says. Upstream: ``csiNodeUpdater``."""
+        waited = 0
+        delay = _TICK_SECONDS
+        while True:
+            await asyncio.sleep(delay)
+            waited += delay
+            delay = _TICK_SECONDS
+            try:
+                period = (await self._csi_drivers.get(name))["spec"].get("nodeAllocatableUpdatePeriodSeconds")
+                if not period:
+                    continue
+                if waited >= period:
+                    await self._record_driver(name, await driver.get_node_info())
+                    waited = 0
+                delay = min(delay, period - waited)
+            except (PluginError, ApiError, TransportError, OSError) as error:
+                if not (isinstance(error, ApiError) and error.not_found):
+                    log.warning("volume limit of CSI driver %s: %s", name, str(error) or type(error).__name__)
+
+    async def _stop_updater(self, name: str) -> None:
+        if updater := self._updaters.pop(name, None):
+            updater.cancel()
+            await asyncio.wait([updater])
+
+    async def close(self) -> None:
+        """Stop reading the drivers' limits."""
+        for name in list(self._updaters):
+            await self._stop_updater(name)
+
     async def _connect(self, name: str, endpoint: str) -> None:
         """Query a driver and record it in the Node and CSINode. It replaces an earlier driver of that name."""
         from minik8s.kubelet.csi.client import Driver
@@ -77,6 +113,8 @@ class RegistrationHandler:
         except BaseException:
             await driver.close()
             raise
+        await self._stop_updater(name)
+        self._updaters[name] = asyncio.create_task(self._update_limit(name, driver))
         previous = self._registered.get(name)
         self._registered[name] = Registered(driver, PUBLIC_ROOT if runs_in_pod else str(self._layout.root))
         if previous is not None:
@@ -103,6 +141,7 @@ class RegistrationHandler:
             await self._csi_nodes.update(new)
 
     async def deregister_plugin(self, name: str) -> None:
+        await self._stop_updater(name)
         registered = self._registered.pop(name, None)
         if registered is not None:
             await registered.driver.close()

@@ -77,6 +77,10 @@ class CSIPlugin:
     def drivers(self) -> "RegistrationHandler":
         return self._volumes.drivers
 
+    async def close(self) -> None:
+        if "_volumes" in vars(self):
+            await self._volumes.drivers.close()
+
     async def create_empty_csinode(self) -> None:
         """Create the CSINode with no drivers: provisioners read it to learn whether the node has theirs."""
         try:

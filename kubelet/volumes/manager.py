@@ -125,6 +125,7 @@ class VolumeManager:
 
     async def close(self) -> None:
         """Stop the watches. Volumes stay as they are."""
+        await self.claims.csi.close()
         if self._certificates is not None:
             await self._certificates.close()
 

@@ -132,7 +132,7 @@ REQUESTS = {
     ),
     "MutableCSINodeAllocatableCount": (
         create(DRIVERS, spec={"nodeAllocatableUpdatePeriodSeconds": 60}),
-        "read only when",
+        "keeps waiting",
     ),
     "PodsAPI": (pod(volumes=[{"name": "v", "hostPath": {"path": "/var/lib/kubelet/pods-api"}}]), "no pods-api socket"),
     "ResourceHealthStatus ResourceHealthStatusMessage": (

@@ -1,14 +1,17 @@
 """Tests of pods with volumes from a CSI driver that registers through its socket."""
 
+import asyncio
 import base64
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.csi import drivers
 from minik8s.kubelet.volumes import mounting
 from tests.kubelet.conftest import Node
 from tests.kubelet.csi.driver import NodeDriver
@@ -94,6 +97,27 @@ async def test_driver_is_in_csinode_while_its_socket_exists(node: Node, driver: 
         return not (await csi_nodes.get(node.name))["spec"].get("drivers")
 
     await node.until("it is forgotten", forgotten)
+
+
+async def test_volume_limit_is_read_again_if_the_driver_has_a_period(
+    node: Node, driver: NodeDriver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def briefly(seconds: float) -> None:
+        await asyncio.sleep(seconds / 200)
+
+    monkeypatch.setattr(drivers, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": briefly}))
+    driver.limit = 7
+    await driver.start()
+    await node.start()
+    await node.until("it was told", lambda: driver.told)
+    driver.limit = 3
+    await create_csi_driver(node, driver, nodeAllocatableUpdatePeriodSeconds=15)
+
+    async def lowered() -> bool:
+        csi_node = await node.api.resource("storage.k8s.io/v1", "csinodes").get(node.name)
+        return csi_node["spec"]["drivers"][0]["allocatable"] == {"count": 3}
+
+    await node.until("the limit is lower", lowered)
 
 
 async def test_shared_volume_is_staged_once_and_unstaged_after_a_kubelet_restart(
