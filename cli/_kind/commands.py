@@ -12,7 +12,7 @@ from minik8s._images.requests import Load
 from minik8s.cli._kind import contexts
 from minik8s.cli.cmd.version import client_version
 from minik8s.cli.flags import Options
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.operations.lifecycle import releases
 from minik8s.cluster.operations.lifecycle.down import down
 from minik8s.cluster.operations.nodes import images
@@ -218,7 +218,12 @@ def selected_home(options: Options) -> Home:
 
 def _home_with_nodes(options: Options) -> Home:
     home = selected_home(options)
-    for node in filter(None, options.nodes):
-        if node not in provider_of(home).spec.node_names:
-            raise ClusterError(f'unknown node: "{node}"')
+    if named := [node for node in options.nodes if node]:
+        nodes = provider_of(home).spec.node_names
+        for node in named:
+            if node not in nodes:
+                raise ClusterError(f'unknown node: "{node}"')
+        if others := ", ".join(node for node in nodes if node not in named):
+            note = f"--nodes cannot keep the image from {others}, since nodes share their images: leave it out"
+            unsupported.refuse([unsupported.Unapplied(note)])
     return home

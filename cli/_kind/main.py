@@ -33,7 +33,7 @@ VERSION = "  --version=false: print the version of kind's command line\n"
 NAME = "  -n, --name='': the cluster (default: $KIND_CLUSTER_NAME, or kind)\n"
 KUBECONFIG = "  --kubeconfig='': the file to change (default: $KUBECONFIG, or ~/.kube/config)\n"
 INTERNAL = "  --internal=false: use the address at which nodes and pods reach the API server\n"
-NODES = "  --nodes=[,]: nodes that need the image; the others get it too\n"
+NODES = "  --nodes=[,]: must name all nodes, since they share their images\n"
 ALL = "  -A, --all=false: every cluster that this command created\n"
 ALL_CLUSTERS = "  -A, --all-clusters=false: the nodes of every cluster\n"
 CREATE = """\

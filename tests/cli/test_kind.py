@@ -8,6 +8,7 @@ import subprocess
 import tarfile
 from hashlib import sha256
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -78,6 +79,18 @@ def test_exit_codes_and_streams(kind, line, code, output, log):
     result = kind(line)
     assert result[:2] == (code, output)
     assert log in result[2]
+
+
+def test_an_image_is_not_loaded_for_only_some_nodes(kind, monkeypatch):
+    loaded = []
+    monkeypatch.delenv("MK8S_ALLOW_UNSUPPORTED", raising=False)
+    monkeypatch.setattr(commands, "selected_home", lambda _: None)
+    monkeypatch.setattr(commands, "provider_of", lambda _: SimpleNamespace(spec=SimpleNamespace(node_names=["a", "b"])))
+    monkeypatch.setattr(commands.images, "load", lambda _, image: loaded.append(image))
+    code, _, log = kind("load docker-image some --nodes a")
+    assert (code, "cannot keep the image from b" in log) == (1, True)
+    assert kind("load docker-image named --nodes a,b")[0] == kind("load docker-image all")[0] == 0
+    assert loaded == ["named", "all"]
 
 
 def test_other_clusters_contexts_and_programs_are_left_alone(kind):

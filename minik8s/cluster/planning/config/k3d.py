@@ -148,7 +148,8 @@ def _publish(port: dict[str, Any], nodes: list[_Node], servers: int) -> list[str
     selected[0]["extraPortMappings"] += _mappings(text)
     if len(selected) == 1:
         return []
-    return [f"port {text} goes to {selected[0]['name']} alone: there is no load balancer in front of the nodes"]
+    remedy = "name one node, such as server:0; a NodePort there reaches the pods of all"
+    return [Unapplied(f"port {text} would go to {selected[0]['name']} alone, as there is no load balancer: {remedy}")]
 
 
 def _mappings(text: Any) -> list[dict[str, Any]]:

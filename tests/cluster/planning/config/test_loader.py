@@ -8,6 +8,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
 from minik8s.cluster.planning.config import loader, settings
+from minik8s.cluster.unsupported import Unapplied
 from tests.cluster.planning.config.files import read
 
 
@@ -211,7 +212,7 @@ def test_k3d_port_ranges_and_node_filters(tmp_path, port, filters, published, no
     config, found_notes = read(tmp_path, text)
     found = settings.from_config(config, "a", tmp_path)["published"]
     assert [[host, node.removeprefix("k3d-default-"), target] for _, _, host, node, target in found] == published
-    assert len(found_notes) == notes
+    assert [type(note) for note in found_notes] == [Unapplied] * notes
 
 
 def test_empty_list_of_nodes_means_no_nodes(tmp_path):
