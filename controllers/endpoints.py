@@ -1,6 +1,7 @@
 """Maintains the legacy Endpoints object of each Service that has a selector. Upstream: ``pkg/controller/endpoint``."""
 
 import asyncio
+import ipaddress
 import math
 from collections.abc import Iterable
 from itertools import chain
@@ -77,7 +78,8 @@ def pod_ip(pod: v1.Pod, family: str) -> str | None:
     """Return the pod's address in this IP family, or None."""
     status = pod.get("status") or {}
     addresses = [entry.get("ip") for entry in status.get("podIPs") or ()] or [status.get("podIP")]
-    return next((ip for ip in addresses if ip and (":" in ip) == (family == "IPv6")), None)
+    found = next((ip for ip in addresses if ip and (":" in ip) == (family == "IPv6")), None)
+    return str(ipaddress.ip_address(found)) if found and family == "IPv6" else found  # slices take no other notation
 
 
 def subsets(service: v1.Service, members: Iterable[v1.Pod]) -> tuple[list[v1.EndpointSubset], bool]:

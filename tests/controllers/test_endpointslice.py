@@ -3,6 +3,7 @@ import random
 
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import endpoints, endpointslice
+from minik8s.controllers.endpoints import pod_ip
 from minik8s.controllers.endpointslice import MAX_ENDPOINTS, Changes, desired, reconcile
 from tests.controllers.objects import pod, service
 from tests.controllers.slices import apply
@@ -161,3 +162,7 @@ def test_each_subset_is_truncated_in_proportion() -> None:
         member["spec"]["containers"] = [{"name": "app", "ports": ports}]
     found, truncated = endpoints.subsets(service(ports=[{"port": 80, "targetPort": "http"}]), members)
     assert ([len(subset["addresses"]) for subset in found], truncated) == ([800, 200], True)
+
+
+def test_a_pods_ipv6_address_is_written_in_canonical_form() -> None:
+    assert pod_ip({"status": {"podIPs": [{"ip": "2001:DB8:0::1"}]}}, "IPv6") == "2001:db8::1"

@@ -1,5 +1,6 @@
 """The strategy of EndpointSlices. Upstream: ``pkg/registry/discovery/endpointslice``."""
 
+import ipaddress
 from collections.abc import Callable, Sequence
 
 from minik8s.apimachinery import names
@@ -112,6 +113,8 @@ def _validate_address(address: str, address_type: str, path: str) -> list[FieldE
         return errors
     if (":" in address) != (address_type == "IPv6"):
         return [invalid_value(path, address, f"must be an {address_type} address")]
+    if address_type == "IPv6" and address != (canonical := str(ipaddress.ip_address(address))):
+        return [invalid_value(path, address, f'must be in canonical form ("{canonical}")')]
     return []
 
 

@@ -40,8 +40,6 @@
   request: 'allocatedResourcesStatus|extendedResourceClaimStatus|/user/linux/|"user":\{"linux"'
 - why: An empty value counts as left out.
   request: 'apply spec/ipFamilyPolicy=""|volumeClaimTemplate/metadata/\w+=\[\]'
-- why: Any notation of an IPv6 address is read.
-  request: '^slice: create .*"2001:DB8::1"'
 - why: A template generation that is no number counts as left out.
   request: deprecated.daemonset.template.generation
 - why: A signer's domain may have a single label, as in what earlier releases stored.
