@@ -125,6 +125,7 @@ def container_config(
         message_path = f"/{message_path}"
     if message_path not in targets:
         mounts.append(Mount(message_path, str(node.layout.termination_message(uid, name, attempt))))
+    _require_absolute_paths(container)
     resources = linux_resources(pod, container, node.memory_capacity)
     resources.hugepage_limits = hugepages.limits({**limits(pod["spec"]), **limits(container)}, node.allocatable)
     security = security_context(pod, container, node.layout.seccomp, seccomp_default=node.seccomp_default)
@@ -163,3 +164,11 @@ def target(pod: v1.Pod, container: v1.Container, observed: ObservedPod) -> str:
     if target_container is None:
         raise config_error(f"unable to find target container {name}")
     return target_container.id
+
+
+def _require_absolute_paths(container: v1.Container) -> None:
+    """Raise ContainerFailure for a relative path that upstream's kubelet or runc refuses."""
+    paths = [("devicePath", device["devicePath"]) for device in container.get("volumeDevices") or ()]
+    for setting, path in [*paths, ("workingDir", container.get("workingDir") or "/")]:
+        if not path.startswith("/"):
+            raise config_error(f"{setting} {path!r} must be an absolute path")

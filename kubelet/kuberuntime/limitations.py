@@ -1,6 +1,7 @@
 """Finds what a pod asks for that a plain user's node cannot give.
 
-A container that would then work on the wrong files does not start. Other findings become Warning events of the pod.
+A container that would then work on the wrong files, or as root in the wrong group, does not start. Other findings
+become Warning events of the pod.
 """
 
 import os
@@ -9,7 +10,7 @@ from collections.abc import Iterator
 from minik8s.apimachinery import v1
 from minik8s.kubelet.container import security, spec
 from minik8s.kubelet.container.failures import config_error
-from minik8s.kubelet.criapi import ContainerConfig
+from minik8s.kubelet.criapi import ContainerConfig, Image
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 
 _FIRST_UNPRIVILEGED_PORT = 1024
@@ -21,8 +22,8 @@ _NO_NETWORK_RIGHTS = (
     "that takes root, or a rootless cluster with subordinate ids (see: mk8s doctor)"
 )
 _GET_SUBORDINATE_IDS = "that takes subordinate ids (see: mk8s doctor)"
-#: With one of these, the runtime keeps root in the pod's user namespace, which has only group 0.
-_POD_CAPABILITIES = frozenset({"ALL", "NET_ADMIN", "SYS_ADMIN", "SYS_PTRACE"})
+#: These apply to a pod only in its own user namespace, which has only user and group 0.
+_POD_CAPABILITIES = frozenset({"ALL", "NET_ADMIN", "NET_RAW", "SYS_ADMIN", "SYS_PTRACE"})
 
 
 def require(pod: v1.Pod, container: v1.Container, node: NodeSettings, plugins: ContainerConfig | None) -> None:
@@ -43,6 +44,18 @@ def require(pod: v1.Pod, container: v1.Container, node: NodeSettings, plugins: C
                 f"this node cannot apply {setting}, and has no Landlock to keep the container from the machine's "
                 f"files: {_GET_USER_NAMESPACES}"
             )
+
+
+def require_group(pod: v1.Pod, container: v1.Container, node: NodeSettings, image: Image) -> None:
+    """Raise ContainerFailure if root would lose its ``runAsGroup``, or else the capabilities that it adds."""
+    context = security.effective(pod, container)
+    is_root = str(context.get("runAsUser", image.user.partition(":")[0])) in ("", "0", "root")
+    added = sorted(_added_capabilities(container) & _POD_CAPABILITIES)
+    if node.features.has_one_user and is_root and context.get("runAsGroup") and added:
+        raise config_error(
+            f"this node cannot give root both runAsGroup: {context['runAsGroup']} and {', '.join(added)}: "
+            f"set runAsGroup: 0; for another group, {_GET_SUBORDINATE_IDS}"
+        )
 
 
 def _own_mounts(pod: v1.Pod, container: v1.Container) -> Iterator[str]:
@@ -90,10 +103,7 @@ def _met_with_one_user(pod: v1.Pod, container: v1.Container) -> Iterator[tuple[s
     group = own.get("runAsGroup", shared.get("runAsGroup"))
     added = _added_capabilities(container)
     name = container["name"]
-    if not user and group and added & _POD_CAPABILITIES:
-        loss = f"as root, container {name} gets group 0 instead of {group}, so that its capabilities apply to the pod"
-        yield "GroupNotApplied", f"{loss}: to have both, {_GET_SUBORDINATE_IDS}"
-    elif (user or group) and (lost := sorted(added & (_POD_CAPABILITIES | {"NET_RAW"}))):
+    if (user or group) and (lost := sorted(added & _POD_CAPABILITIES)):
         loss = f"the capabilities of container {name} ({', '.join(lost)}) do not apply to the pod's network, its mounts"
         cure = f"run it as user and group 0; for others, {_GET_SUBORDINATE_IDS}"
         yield "CapabilitiesNotEffective", f"{loss} or other users' processes: {cure}"

@@ -45,6 +45,7 @@ def prepare(planned: list[Planned], files: list[str], scratch: Callable[[Path], 
     ``files`` are the paths at which the kubelet mounts files of its own. ``scratch(target)`` names a directory that
     lasts as long as the pod, for :func:`_split`.
     """
+    _refuse_files_in_payloads(planned)
     mounts = list(planned)
     inner = [(entry.target, _is_directory(entry.mount), entry.implicit) for entry in planned]
     inner += [(Path(normalize(path)), False, False) for path in files]
@@ -64,6 +65,23 @@ def prepare(planned: list[Planned], files: list[str], scratch: Callable[[Path], 
             copy = _split(mounts, outer, parent, scratch)
             _create_mount_point(Path(copy.mount.host_path), target.relative_to(copy.target), directory=is_directory)
     return [candidate.mount for candidate in mounts]
+
+
+def _refuse_files_in_payloads(planned: list[Planned]) -> None:
+    """Raise NotADirectoryError for a file inside a whole payload volume. Upstream's mount points there are directories.
+
+    A pod for which an earlier release made the mount point can still restart its containers.
+    """
+    for entry in planned:
+        outer = _enclosing(planned, entry.target)
+        if outer is None or outer.backing is not Backing.PAYLOAD or outer.mount.volume or _is_directory(entry.mount):
+            continue
+        mount_point = Path(outer.mount.host_path).resolve() / entry.target.relative_to(outer.target)
+        if not (mount_point.is_file() and mount_point.resolve() == mount_point):
+            raise NotADirectoryError(
+                f"{entry.target}: not a directory: Kubernetes cannot mount a file inside the ConfigMap, Secret or "
+                f"projected volume at {outer.target}: put both in one projected volume, or mount each file by subPath"
+            )
 
 
 def _is_directory(mount: Mount) -> bool:

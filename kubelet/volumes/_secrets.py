@@ -12,6 +12,7 @@ from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet import _containerized
 from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.volumes import mounting
+from minik8s.kubelet.volumes.payload import VolumeError
 
 log = logging.getLogger(__name__)
 
@@ -39,16 +40,19 @@ def runtime_sees_mounts(endpoint: str) -> bool:
 
 
 def mount(path: Path, pod: v1.Pod, size: int) -> None:
-    """Mount a tmpfs on a volume's directory if it is new. Where that is impossible, the volume stays on the disk.
+    """Mount a tmpfs on a volume's directory if it is new. Without the right to, the volume stays on the disk.
 
-    A directory with files stays too: running containers have it mounted, and would no longer see updates.
+    A directory with files stays too: running containers have it mounted, and would no longer see updates. Raises
+    VolumeError if the pod could not use a tmpfs.
     """
     if mounting.is_mount(path) or any(path.iterdir()):
         return
     kernel = tuple(map(int, re.findall(r"\d{1,4}", os.uname().release)[:2]))
     if pod["spec"].get("hostUsers") is False and kernel < _IDMAPPED_TMPFS:
-        log.warning("%s stays on the disk: a tmpfs in a pod with hostUsers: false needs Linux 6.3", path)
-        return
+        raise VolumeError(
+            "with hostUsers: false, Secret, downward API and projected volumes, such as the service account's token, "
+            "need Linux 6.3 to stay off the disk: use a newer kernel, or leave out hostUsers"
+        )
     try:
         mounting.mount_tmpfs(path, size)
     except PermissionError as error:

@@ -19,7 +19,7 @@ _STEP = re.compile(
     (?:
         (?P<name>[^\s=\#][^\s=]*) =
         (?: '(?P<value>[^']*)' [ \t]* (?:\#[^\n]*)?  # a quoted value, and perhaps a comment
-          | (?=[ \t\n]|\Z) [^\n]*                    # an empty value
+          | [ \t] [^\n]*                             # an empty value
         )
       | \#[^\n]*                                     # a comment
       |                                              # a blank line
@@ -31,14 +31,12 @@ _STEP = re.compile(
 
 
 def variable(volume: str, path: str, key: str) -> str | None:
-    """Return a variable from an env file, or None if the file or key is missing.
+    """Return a variable from an env file, or None if the key is missing.
 
-    Raises ContainerFailure for an invalid file.
+    Raises ContainerFailure for a missing or invalid file, as upstream does even for an optional variable.
     """
     try:
         fd = paths.inside(volume, path)
-    except FileNotFoundError:
-        return None
     except OSError as error:
         raise config_error(f"couldn't open the env file {path!r}: {error.strerror}") from None
     try:

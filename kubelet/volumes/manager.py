@@ -399,7 +399,7 @@ class VolumeManager:
         return self.claims.groups(uid)
 
     def variable(self, pod: v1.Pod, reference: ReadOnlyObject) -> str | None:
-        """Resolve a ``fileKeyRef``; return None if its file or key is missing. Raises ContainerFailure."""
+        """Resolve a ``fileKeyRef``; return None if its key is missing. Raises ContainerFailure."""
         named = (v for v in pod["spec"].get("volumes") or [] if v["name"] == reference["volumeName"])
         volume: ReadOnlyObject | None = next(named, None)
         if volume is None or "emptyDir" not in volume:

@@ -18,15 +18,13 @@ async def test_nested_mounts_start_and_survive_updates(node: AnyNode, tmp_path: 
     (tmp_path / "var/lib/other/file").write_text("machine")
     harness = node_with(tmp_path, NodeMount("/var", str(tmp_path / "var")))
     (harness.layout.logs / "file").write_text("log")
-    of = mounting(
-        ("cache", "/shop/tls/cache/today"), ("keys", "/shop/tls"), ("keys", "/shop/key", "key"), ("main", "/shop")
-    )
-    await set_up(harness, of, conf="old", key="hidden")
+    of = mounting(("cache", "/shop/tls/cache/today"), ("keys", "/shop/tls"), ("main", "/shop"))
+    await set_up(harness, of, conf="old")
     parent = await host_mount(harness, "/var", readOnly=True)
     container = await node.run(await node.sandbox(), "sleep 600", mounts=[*mounts_of(harness, of), *parent.values()])
-    script = "cd /shop; touch tls/cache/today/file && echo $(cat conf) $(cat key) $(cat tls/key)"
-    assert await node.shell(container, script) == "old secret secret"
+    script = "cd /shop; touch tls/cache/today/file && echo $(cat conf) $(cat tls/key)"
+    assert await node.shell(container, script) == "old secret"
     await set_up(harness, of, conf="new", tls="hidden")
-    assert await node.shell(container, script) == "new secret secret"
+    assert await node.shell(container, script) == "new secret"
     script = "cd /host/var; cat lib/other/file log/pods/file lib/kubelet/logs/pods/file"
     assert await node.shell(container, script) == "machineloglog"

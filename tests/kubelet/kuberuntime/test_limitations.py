@@ -40,8 +40,6 @@ def test_only_what_the_pod_asks_for_is_named(pod_fields, container_fields, reaso
     [
         ({}, "NET_ADMIN", ["CapabilitiesNotEffective"]),
         ({}, "CHOWN", []),
-        ({"runAsUser": 0}, "NET_ADMIN", ["GroupNotApplied"]),
-        ({"runAsUser": 0}, "NET_RAW", ["CapabilitiesNotEffective"]),
         ({"runAsUser": 0, "runAsGroup": 0}, "NET_ADMIN", []),
     ],
 )
@@ -102,3 +100,23 @@ def test_a_plugins_device_needs_a_mount_too():
 def test_a_container_without_mounts_of_its_own_starts_beside_one_that_has_some(features, context):
     fields = {"volumeMounts": [TOKEN], "securityContext": context}
     assert build(features, {"volumes": [{"name": "data"}]}, fields).image == "host"
+
+
+@pytest.mark.parametrize("added", ["NET_ADMIN", "NET_RAW"])
+def test_root_with_capabilities_does_not_start_in_another_group_than_its_own(added):
+    def fields(**ids):
+        return {"securityContext": {**ids, "capabilities": {"add": [added]}}}
+
+    one_user = RuntimeFeatures(has_one_user=True)
+    for ids in ({"runAsGroup": 5}, {"runAsUser": 0, "runAsGroup": 5}):
+        with pytest.raises(ContainerFailure, match=f"both runAsGroup: 5 and {added}: set runAsGroup: 0"):
+            build(one_user, {}, fields(**ids))
+        assert build(RuntimeFeatures(), {}, fields(**ids)).image == "host"
+    for ids in ({"runAsUser": 0, "runAsGroup": 0}, {"runAsUser": 1001, "runAsGroup": 1001}):
+        assert build(one_user, {}, fields(**ids)).image == "host"
+
+
+@pytest.mark.parametrize("fields", [{"workingDir": "app"}, {"volumeDevices": [{"name": "v", "devicePath": "sda"}]}])
+def test_no_node_takes_a_relative_directory_or_device(fields):
+    with pytest.raises(ContainerFailure, match="must be an absolute path"):
+        build(RuntimeFeatures(), {}, fields)

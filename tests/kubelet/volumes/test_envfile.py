@@ -25,7 +25,7 @@ def test_single_quoted_values_are_parsed(tmp_path: Path, key: str, value: str | 
     assert envfile.variable(str(tmp_path), "env", key) == value
 
 
-@pytest.mark.parametrize("line", ["A=x", 'A="x"', "A='x' y", "A='x", "A ='x'", "A", "='x'"])
+@pytest.mark.parametrize("line", ["A=x", "A=", 'A="x"', "A='x' y", "A='x", "A ='x'", "A", "='x'"])
 def test_invalid_line_is_rejected_with_its_line_number(tmp_path: Path, line: str) -> None:
     (tmp_path / "env").write_text(f"FIRST='1'\n{line}\n")
     assert envfile.variable(str(tmp_path), "env", "FIRST") == "1"
@@ -39,8 +39,9 @@ def test_symlinks_cannot_escape_the_volume_and_only_regular_files_are_read(tmp_p
     volume.mkdir()
     (volume / "link").symlink_to("../secret")
     (volume / "absolute").symlink_to(tmp_path / "secret")
-    assert envfile.variable(str(volume), "link", "A") is None
-    assert envfile.variable(str(volume), "absolute", "A") is None
+    for missing in ("link", "absolute", "none"):
+        with pytest.raises(ContainerFailure, match="No such file"):
+            envfile.variable(str(volume), missing, "A")
     os.mkfifo(volume / "pipe")
     for odd in ("pipe", "."):
         with pytest.raises(ContainerFailure, match="is not a file"):

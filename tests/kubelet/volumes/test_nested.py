@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import Mount
+from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes._nested import Backing, Planned, prepare
 from tests.kubelet.volumes.harness import Harness
 from tests.kubelet.volumes.nested import VOLUMES, mounting, mounts_of, set_up
@@ -31,7 +33,8 @@ async def test_mount_points_are_created_in_the_nearest_outer_volume(harness: Har
 
 
 async def test_mount_points_outlast_keys_of_their_name(harness: Harness) -> None:
-    of = mounting(("main", "/shop"), ("cache", "/shop/tls"), ("keys", "/shop/key", "key"))
+    of = mounting(("main", "/shop"), ("cache", "/shop/tls"))
+    of["spec"]["containers"][0]["terminationMessagePath"] = "/shop/key"
     await set_up(harness, of, tls="1", key="1")
     main = Path(mounts_of(harness, of)[0].host_path)
     before = [(main / name).lstat().st_ino for name in ("tls", "key")]
@@ -81,3 +84,15 @@ def test_no_mount_point_is_created_through_a_link_that_has_replaced_a_sub_path(t
     with pytest.raises(OSError, match="it became a symbolic link"):
         prepare([Planned(outer, Backing.PAYLOAD)], ["/shop/message"], lambda _: tmp_path)
     assert os.listdir(tmp_path / "outside") == []
+
+
+@pytest.mark.parametrize("data", [{}, {"key": "1"}], ids=["new name", "over a key"])
+async def test_a_file_inside_a_config_map_is_refused_unless_an_earlier_release_mounted_it(
+    harness: Harness, data: dict[str, str]
+) -> None:
+    of = mounting(("main", "/shop"), ("keys", "/shop/key", "key"))
+    await set_up(harness, of, **data)
+    with pytest.raises(ContainerFailure, match=r"/shop/key: not a directory.*one projected volume"):
+        mounts_of(harness, of)
+    atomic.make_mount_point(harness.volumes.path(of, VOLUMES[0]), Path("key"), is_directory=False)
+    assert len(mounts_of(harness, of)) == 2
