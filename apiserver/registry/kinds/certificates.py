@@ -9,6 +9,7 @@ from minik8s.apimachinery.validation.certificate_rules import (
     stamp_conditions,
     validate_request,
     validate_request_update,
+    validate_signer_domain,
 )
 from minik8s.apimachinery.validation.objectmeta import validate_update as validate_metadata_update
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -80,7 +81,7 @@ class CertificateRequestStrategy(Strategy):
         stamp_conditions(new, old)
 
     def rules(self, obj: Object) -> list[FieldError]:
-        return validate_request(obj)
+        return validate_request(obj) + validate_signer_domain(obj.get("spec") or {})
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         return self._update_problems(new, old)

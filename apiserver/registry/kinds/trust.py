@@ -7,6 +7,7 @@ from minik8s.apimachinery.validation import objectmeta
 from minik8s.apimachinery.validation.certificate_rules import (
     bundle_name_problems,
     stamp_transition_times,
+    validate_signer_domain,
     validate_signer_name,
 )
 from minik8s.apimachinery.validation.rules import unchanged
@@ -51,7 +52,8 @@ class TrustBundleStrategy(Strategy):
         return errors + (validate_signer_name(signer, "spec.signerName") if signer else [])
 
     def validate(self, obj: Object) -> list[FieldError]:
-        return super().validate(obj) + validate_bundle(obj["spec"].get("trustBundle", ""), "spec.trustBundle")
+        errors = super().validate(obj) + validate_signer_domain(obj["spec"])
+        return errors + validate_bundle(obj["spec"].get("trustBundle", ""), "spec.trustBundle")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         spec = new["spec"]
@@ -99,7 +101,7 @@ class PodCertificateRequestStrategy(Strategy):
         stamp_transition_times(new, old)
 
     def rules(self, obj: Object) -> list[FieldError]:
-        return validate_pod_request(obj["spec"])
+        return validate_pod_request(obj["spec"]) + validate_signer_domain(obj["spec"])
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.immutable(new, old, "spec")

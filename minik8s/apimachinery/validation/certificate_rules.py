@@ -101,6 +101,14 @@ def validate_signer_name(name: str, path: str) -> list[FieldError]:
     return errors + _validate_dns_labels(segments[1], names.dns1123_subdomain, path)
 
 
+def validate_signer_domain(spec: Object) -> list[FieldError]:
+    """Refuse a signer's domain of one label. Only for a new object, since earlier releases stored such names."""
+    domain, slash, _ = (spec.get("signerName") or "").partition("/")
+    if not slash or "." in domain:
+        return []
+    return [invalid_value("spec.signerName", domain, "should be a domain with at least two segments separated by dots")]
+
+
 def bundle_name_problems(name: str, signer: str) -> list[str]:
     """Return the problems with a ClusterTrustBundle's name, given its signer, which may be empty."""
     prefix = signer.replace("/", ":") + ":" if signer else ""

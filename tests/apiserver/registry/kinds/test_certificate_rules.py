@@ -39,6 +39,14 @@ def test_each_label_of_a_signer_name_is_validated() -> None:
     assert unknown.startswith('spec.usages[0]: Unsupported value: "magic": supported values: "any", "cert sign", ')
 
 
+def test_a_signer_domain_of_one_label_is_refused_only_in_a_new_request() -> None:
+    (why,) = refusals(request(signerName="example/s"))
+    assert "at least two segments" in why
+    stored = create(request(signerName="a.example/s"))
+    stored["spec"]["signerName"] = "example/s"
+    assert strategy_of(stored).validate_update(stored, stored) == []
+
+
 def test_csr_with_an_invalid_self_signature_is_rejected() -> None:
     body = pem().splitlines()
     der = bytearray(base64.b64decode(b"".join(body[1:-1])))
