@@ -1,4 +1,4 @@
-"""Refuses a container whose AppArmor profile, ``Localhost`` or ``RuntimeDefault``, would not confine it."""
+"""Refuses a container whose ``Localhost`` AppArmor profile would not confine it."""
 
 import contextlib
 from pathlib import Path
@@ -17,7 +17,7 @@ def is_enabled() -> bool:
 
 
 def names_profile(security: SecurityContext) -> bool:
-    return security.apparmor_profile not in ("", "unconfined")
+    return security.apparmor_profile.startswith(_LOCALHOST)
 
 
 def refusal(security: SecurityContext, cause: str) -> RuntimeServiceError:
