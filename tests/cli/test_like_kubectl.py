@@ -214,6 +214,7 @@ def test_invalid_manifests_fail_with_kubectls_messages(
     with ThreadPoolExecutor(2) as pool:
         for name, (ours, theirs) in zip(WRONG, pool.map(both, WRONG), strict=True):
             is_read_since_1_33 = name == "json" and not HAS_KUBECTL_1_33
+            ours = (*ours[:2], ours[2].replace(" (indent with spaces, not tabs)", ""))  # our own hint
             assert ours == ((0, "configmap/json created\n", "") if is_read_since_1_33 else theirs), name
 
 

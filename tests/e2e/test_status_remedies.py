@@ -12,6 +12,10 @@ from tests.waiting import eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long]
 
+NO_NFTABLES = """from minik8s.componentbase.linux import nfttrial
+nfttrial._try_in_new_namespace = lambda: "Operation not supported"
+"""
+
 
 def test_the_commands_of_status_mend_the_cluster(tmp_path):
     cluster = Running(tmp_path / "home", "advised")
@@ -26,11 +30,13 @@ def test_the_commands_of_status_mend_the_cluster(tmp_path):
         eventually(cluster.healthy, f"the cluster is healthy after: {line}", interval=1)
 
     try:
-        Running(cluster.parent, cluster.name, ("env", "PATH=/usr/bin:/bin")).up()  # iptables is in /usr/sbin
-        assert not cluster.spec.iptables
+        (tmp_path / "sitecustomize.py").write_text(NO_NFTABLES)
+        without_filter = ("env", "PATH=/usr/bin:/bin", f"PYTHONPATH={tmp_path}")  # iptables is in /usr/sbin
+        Running(cluster.parent, cluster.name, without_filter).up()
+        assert not cluster.spec.has_packet_filter
         repeated = cluster.up()
-        run_as_printed((repeated.stdout + repeated.stderr).partition("started without iptables")[2])
-        assert cluster.spec.iptables
+        run_as_printed((repeated.stdout + repeated.stderr).partition("started without a packet filter")[2])
+        assert cluster.spec.has_packet_filter
 
         _, _, command = lockouts.unknown_cause(provider_of(cluster.home), "apiserver-0").partition(": mk8s ")
         assert cluster.home.log("apiserver-0").read_text().splitlines()[-1] in cluster.mk8s(*command.split()).stdout

@@ -15,6 +15,8 @@ import stat
 import time
 
 LOCAL = "/usr/local"
+#: How the name of each file with listings begins.
+FILE_PREFIX = "listing-"
 
 #: A directory's change time, and the paths of its subdirectories and of its private files.
 _Listing = tuple[int, list[str], list[str]]
@@ -29,7 +31,7 @@ def find(roots: list[str], cache_directory: str) -> list[str]:
     """Return the private files and the outermost private directories below ``roots``. Links are not followed."""
     if not roots:
         return []
-    cache = f"{cache_directory}/listing{''.join(roots).replace('/', '-')[-200:]}"
+    cache = f"{cache_directory}/{FILE_PREFIX}{''.join(roots).replace('/', '-')[1:][-200:]}"
     listed_at, known = _load(cache)
     recent = sorted(filter(_is_local, known), key=lambda path: known[path][0])[-_ALWAYS_LISTED:]
     private, listings = _search(roots, {path: known[path] for path in known.keys() - recent}, by_package=True)

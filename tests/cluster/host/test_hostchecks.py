@@ -266,7 +266,7 @@ sed -n "/^\(warning\|error\) *$check$/,$ s/^ *fix: //p" before | head -n 1 >fix
     ("script", "check", "fix"),
     [
         ("apt; no_nftables; hide iptables", "iptables", "apt-get install -y iptables"),
-        ("PATH=/usr/bin", "iptables", 'export PATH="$PATH:/usr/sbin"'),
+        ("no_nftables; PATH=/usr/bin", "iptables", 'export PATH="$PATH:/usr/sbin"'),
         (
             "nobody; apt; hide newuidmap; echo other:100000:65536 >/etc/subuid; : >/etc/subgid",
             "subordinate ids",
@@ -338,7 +338,7 @@ WITH_SUDO = r"""
 mk8s() { "$python" -m minik8s.cli "$@"; }
 sudo() { PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
 unset MK8S_COMMAND; trap 'mk8s down --purge' EXIT
-confined; $become "$python" -m minik8s.cli doctor >checked
+confined; if $become "$python" -m minik8s.cli doctor >checked; then exit 1; fi
 $become "$python" -m minik8s.cli up --runtime native; $become "$python" -m minik8s.cli down
 eval "$(sed -n 's/^ *fix: //p' checked | head -n 1)" >started 2>&1
 eval "$(sed -n '/created without node networks/,$ s/^ *fix: //p' started | head -n 1)"

@@ -6,6 +6,7 @@ import sys
 from minik8s._images import imagecache
 from minik8s.kubelet.cri.native.imagestore import _migration
 from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, existing, size_limit
+from minik8s.kubelet.cri.shim import private
 
 
 def _megabytes(size: int) -> str:
@@ -23,6 +24,8 @@ def _run(verb: str) -> None:
     if verb == "prune":
         print(f"freed {_megabytes(sum(cache.prune() for cache in existing()))}")
         _migration.remove_remains()
+        for listing in directory.glob(f"{private.FILE_PREFIX}*"):
+            listing.unlink(missing_ok=True)
     elif verb == "migrate":
         _migration.migrate()
     elif verb == "trim":

@@ -211,6 +211,7 @@ def blockage(spec: Spec, tables: list[str]) -> Problem:
     else:
         remedy = (
             f"sudo iptables -I INPUT -i {spec.bridge} -p tcp -m multiport --dports {ports} -j ACCEPT && "
+            f"sudo iptables -I INPUT -i {spec.bridge} -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT && "
             f"sudo iptables -I OUTPUT -o {spec.bridge} -j ACCEPT"
         )
     return Problem(f"the host's firewall keeps the nodes from the API server at {spec.host_address}", remedy)
