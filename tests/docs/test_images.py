@@ -46,7 +46,7 @@ def test_a_dockerfile_is_built_run_and_edited(builder):
         follow(user, *section("Roll out an edit"))
         await_answer(user, "Welcome")
         eventually(lambda: layers(user) == first_layers, "the old layer is gone", 120)
-        assert len(user.run(f"{builder} images --quiet --all").split()) == len(first_images)
+        assert set(user.run(f"{builder} images --quiet --all").split()) > set(first_images), "the user's images stay"
         if builder == "buildah":
             assert "copying 0 of 4 layers" in user.run("mk8s image load shop:1")
 
