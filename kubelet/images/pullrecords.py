@@ -12,6 +12,7 @@ Names are hashed. Only an image that came with a secret has a record. Any pod ma
 import contextlib
 import hashlib
 import os
+import time
 from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import NamedTuple
@@ -95,6 +96,10 @@ class PullRecords:
                         self._add(name, image, missing)
                 return True
         return False
+
+    def now(self) -> float:
+        """Return the time by the clock of the records' files, which a test cannot move."""
+        return time.time()
 
     def begin(self, name: str, stored: Collection[Image], listed_at: float) -> Intent:
         """Record that a pull with a secret begins, so that its image is never taken for one that the user has brought.

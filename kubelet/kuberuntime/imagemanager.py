@@ -7,7 +7,6 @@ import asyncio
 import base64
 import errno
 import logging
-import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from typing import Any, NamedTuple
@@ -264,7 +263,7 @@ class ImageManager:
         intent = None
         try:
             if records and any(login.grants for login in logins):
-                listed_at = time.time()  # to compare with files
+                listed_at = records.now()
                 intent = await asyncio.to_thread(records.begin, name, await self._images.list_images(), listed_at)
             try:
                 login = await self._download(name, logins)

@@ -52,6 +52,6 @@ def test_components_use_their_world_for_time_and_randomness() -> None:
     """Container runtimes, the image registry client, traces and Prometheus metrics are exempt: they deal with real time."""
     packages = ("_images", "addons", "apiserver", "cloud", "controllers", "kubeclient", "kubelet", "proxy", "scheduler")
     files = [path for package in packages for path in source_path(package).rglob("*.py")]
-    exempt = ("metrics.py", "registry.py", "responsewriters.py")  # the last compares the times of source files
+    exempt = ("metrics.py", "registry.py", "responsewriters.py", "pullrecords.py")  # the last two compare files' times
     asking = [path for path in files if MACHINES.search(path.read_text())]
     assert [p for p in asking if not {"cri", "tracing"} & {*p.parts} and p.name not in exempt] == []

@@ -27,6 +27,10 @@ if TYPE_CHECKING:
 
 _SUPERVISOR = "supervisor"
 _COMPOSE = "compose"
+DOCKER_WITHOUT_ROOT = (
+    "without root, --runtime docker gives pods no cluster DNS and no ClusterIPs, so their calls to Services would go "
+    "to this machine's network: use --provider compose, or sudo, or leave out --runtime docker"
+)
 
 
 def choose(options: UpOptions, stored: Spec | None, progress: Progress) -> "Orchestrator | None":

@@ -40,7 +40,9 @@ def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Home]:
 def copy_of(home: Home, **settings: object) -> Home:
     copy = Home("second", home.path.parent)
     shutil.copytree(home.path, copy.path)
-    Spec(home.name, nodes=0, bridged=False, settings=settings).save(copy)
+    spec = Spec(home.name, nodes=0, bridged=False, settings=settings)
+    spec.ports = spec.preferred_ports()
+    spec.save(copy)
     return copy
 
 

@@ -13,7 +13,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations._rewrites import localize
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Compose, Kubeadm
+from minik8s.cluster.state.variants import Kubeadm, Processes
 
 _PODS = "/registry/pods/"
 _CRON_JOBS = "/registry/cronjobs/"
@@ -116,7 +116,7 @@ class _Places:
         if isinstance(self._spec.layout, Kubeadm) or any(map(path.is_relative_to, _SYSTEM_DIRECTORIES)):
             return ""
         own = [self._home.node(node) / "host-paths" / str(path).lstrip("/") for node in self._spec.node_names]
-        is_on_machine = isinstance(self._spec.layout, Compose) or os.path.lexists(path)  # a container cannot look
+        is_on_machine = not isinstance(self._spec.layout, Processes) or os.path.lexists(path)  # a container cannot look
         return str(path) if is_on_machine and not any(map(os.path.lexists, own)) else ""
 
     def _node_mounts(self) -> list[tuple[str, str]]:

@@ -11,16 +11,12 @@ from minik8s.cluster.planning import hollow, machine
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.upstream import checks, selection
+from minik8s.cluster.providers import placement
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.spec import RUNTIMES, Spec
 from minik8s.cluster.state.variants import Bridged, ExternalStore, Joined, Worker, best_network
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
-
-_DOCKER_WITHOUT_ROOT = (
-    "without root, --runtime docker gives pods no cluster DNS and no ClusterIPs, so their calls to Services would go "
-    "to this machine's network: use --provider compose, or sudo, or leave out --runtime docker"
-)
 
 
 def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error: str) -> Spec:
@@ -138,7 +134,7 @@ def _check_dual_stack(options: UpOptions, netns_error: str) -> None:
 
 def _new_spec(name: str, options: UpOptions, netns_error: str) -> Spec:
     if options.runtime == "docker" and options.nodes != 0 and not has_root():
-        unsupported.refuse([unsupported.Unapplied(_DOCKER_WITHOUT_ROOT)])
+        unsupported.refuse([unsupported.Unapplied(placement.DOCKER_WITHOUT_ROOT)])
     default_members = 0 if options.config.layout else 1
     return Spec.create(
         name,

@@ -14,6 +14,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import _files, provision
 from minik8s.cluster.providers.compose._project import Project
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.variants import Compose
 
 
 @pytest.fixture
@@ -58,7 +59,7 @@ def test_snap_is_used_only_with_the_home_that_its_error_advises(
         provision.desired_spec(UpOptions(), Home("demo"), None)
     monkeypatch.setenv("MK8S_HOME", f"{tmp_path}/home/mk8s-clusters")
     assert provision.is_possible(UpOptions())
-    assert provision.desired_spec(UpOptions(), Home("demo"), None).uses_compose
+    assert isinstance(provision.desired_spec(UpOptions(), Home("demo"), None).layout, Compose)
 
 
 def test_snap_builds_from_within_the_project(snap, tmp_path, monkeypatch):
