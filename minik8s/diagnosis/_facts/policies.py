@@ -167,13 +167,6 @@ def allowing(
     """Return the first of the isolating ``policies`` that allows the connection, or None."""
     other = connection.ends(direction)[1]
     for policy, _, rule in rules(policies, direction):
-        numbered = [port for port in rule.get("ports") or () if not isinstance(port.get("port"), str)]
-        if direction == EGRESS and rule.get("ports") and not (numbered and has_port({"ports": numbered}, connection)):
-            # A port's name means something only for the pods that a selector finds.
-            selecting = [entry for entry in rule.get("to") or () if not entry.get("ipBlock")]
-            if rule.get("to") and not selecting:
-                continue
-            rule = {**rule, "to": selecting}
         if has_port(rule, connection) and _has_peer(policy, rule, direction, other, namespaces):
             return policy
     return None
