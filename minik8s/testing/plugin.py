@@ -61,7 +61,7 @@ class _PlainFinder:
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
-        is_library = name.startswith("minik8s.") and not name.endswith(".plugin")
+        is_library = name.startswith("minik8s.") and name not in (__name__, "minik8s.simulation.plugin")
         return PathFinder.find_spec(name, path) if is_library else None
 
 

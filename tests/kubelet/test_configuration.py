@@ -55,7 +55,7 @@ def test_invalid_configuration_field_is_rejected_by_name(
     text: str, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "kubelet.yaml"
-    file.write_text(HEAD + text)
+    file.write_text(f"kind: KubeletConfiguration\n{text}" if text.startswith("apiVersion") else HEAD + text)
     with pytest.raises(SystemExit):
         read([*NEEDED, f"--config={file}"])
     assert said in capsys.readouterr().err

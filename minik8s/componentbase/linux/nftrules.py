@@ -21,7 +21,7 @@ from minik8s.componentbase.linux.nftvalues import Type
 from minik8s.componentbase.world import current_world
 
 #: A quoted text, the elements of an anonymous set, or a word.
-_TOKEN = re.compile(r'"[^"]*"|\{[^{}]*\}|\S+')
+_TOKEN = re.compile(r'"[^"]*"?|\{[^{}]*\}?|\S+')
 _VERSIONS = {family: version for version, family in nftables.FAMILIES.items()}
 
 
