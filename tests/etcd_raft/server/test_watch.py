@@ -5,9 +5,11 @@ import asyncio
 import pytest
 
 from minik8s.etcd_raft.client.connection import open_channel
-from minik8s.etcd_raft.client.watch import supports_progress_requests
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from tests.waiting import stretched
+
+#: For what etcd has changed during 3.5. The packaged etcd is older.
+only_ours = pytest.mark.parametrize("store", ["ours"], indirect=True)
 
 
 class Stream:
@@ -35,12 +37,6 @@ async def stream(store, client):
     await channel.close()
 
 
-@pytest.fixture
-async def recent(client):
-    if not supports_progress_requests((await client.status()).version):
-        pytest.skip("etcd changed this during 3.5")
-
-
 def rejection(response):
     assert (response.watch_id, response.created, response.canceled) == (-1, True, True)
     return response.cancel_reason
@@ -65,12 +61,14 @@ async def test_a_rejected_watch_uses_up_no_id(stream):
     assert (await stream.create(key=b"a")).watch_id == 0
 
 
-async def test_a_negative_start_revision_counts_as_compacted(recent, stream):
+@only_ours
+async def test_a_negative_start_revision_counts_as_compacted(stream):
     response = await stream.create(key=b"a", start_revision=-1)
     assert rejection(response) == "etcdserver: mvcc: required revision has been compacted"
 
 
-async def test_a_progress_request_without_a_watch_gets_no_answer(recent, client, stream):
+@only_ours
+async def test_a_progress_request_without_a_watch_gets_no_answer(client, stream):
     await stream.send(progress_request=pb.WatchProgressRequest())
     assert (await stream.create(key=b"a")).created
     await client.put(b"a", b"1")
