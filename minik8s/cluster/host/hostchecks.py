@@ -135,12 +135,12 @@ def _packet_filter(host: Host) -> Finding | None:
     lost = host.spec.iptables_limitations
     if not lost:
         return None
-    brief = "no packet filter works, so NetworkPolicies are not enforced"
+    brief = "no packet filter works, so NetworkPolicies are refused"
     if network.has_filter_program():
         condition = "this cluster started without a packet filter"
         upgrade = f"mk8s upgrade --name {host.spec.name}"
         fix = network.restart_command(host.spec) if network.has_iptables() else upgrade
-        return Finding(condition, lost, fix, brief=f"{condition}, so NetworkPolicies are not enforced")
+        return Finding(condition, lost, fix, brief=f"{condition}, so NetworkPolicies are refused")
     finding = _unusable_iptables()
     return finding._replace(condition=f"{nfttrial.error()}, and {finding.condition}", lost=lost, brief=brief)
 

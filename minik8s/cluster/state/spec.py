@@ -220,7 +220,7 @@ class Spec(Configured):
         if self.network.has_pod_network:
             losses = {"rootless": self.rootless_limitations, "without a packet filter": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
-        userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
+        userspace = "Services are forwarded in userspace, NetworkPolicies are refused"
         from minik8s.componentbase.linux.privileges import has_root  # most commands never get here
 
         on_docker_bridge = self.runtime == "docker" and not has_root()
@@ -243,7 +243,7 @@ class Spec(Configured):
         if self.has_packet_filter or not self.bridged:
             return ""
         return (
-            "NetworkPolicies are not enforced; Services are forwarded in userspace (slower, no SCTP, no client "
+            "NetworkPolicies are refused; Services are forwarded in userspace (slower, no SCTP, no client "
             "addresses, and hostNetwork pods cannot share their ports); no IPv6, and no "
             "other machine can join"
         )

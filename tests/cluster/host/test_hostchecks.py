@@ -394,7 +394,7 @@ def test_a_plain_user_gets_one_line_of_warning(python_on):
     )
     _, said = python_on("nobody; no_nftables; hide iptables newuidmap", "-c", code)
     [line] = said.splitlines()
-    assert "NetworkPolicies are not enforced; a container has one user only; pods have no CPU or process limits" in line
+    assert "NetworkPolicies are refused; a container has one user only; pods have no CPU or process limits" in line
     assert line.endswith("(fix: mk8s doctor --fix)")
     assert "sudo" not in line
 
