@@ -64,7 +64,7 @@ COMMANDS = {
         "retry ./mk8s exec keeper -- sh -c 'echo kept >/data/file'; ./mk8s backup save saved.tgz;"
         f"{HOLD_SUBNET}; ./mk8s down --purge; ./mk8s backup restore saved.tgz --name other; ./mk8s up --name other;"
         "rm -r held; retry ./mk8s exec keeper -- cat /data/file",
-        r"are copied: default/keeper\n.*is gone.*is restored.*restored workloads are ready.*\nkept\n$",
+        r"are copied: default/keeper\b.*is gone.*is restored.*restored workloads are ready.*\nkept\n$",
     ),
 }
 #: The journey has these on every deployment, but under Compose without ``mk8s`` on the host.

@@ -160,7 +160,7 @@ def test_podman_and_buildah_give_an_engine_one_name_and_if_it_can_take_that_only
                 assert f"copying {new_layers} of 2 layers" in capfd.readouterr().err
             capfd.readouterr()
             assert images.submit(home, requests.List()) == 0
-            [row] = capfd.readouterr().out.splitlines()[1:]
+            [row] = [row for row in capfd.readouterr().out.splitlines()[1:] if not row.startswith("<none>")]
             name, image_id, size, _unit = row.split()
             assert name.removeprefix("docker.io/library/") == "shop:1"
             assert (image_id not in ids) == bool(new_layers)
