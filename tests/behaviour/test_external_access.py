@@ -150,7 +150,8 @@ def test_local_traffic_policy_keeps_the_client_ip_and_source_ranges_are_enforced
             url = f"http://{address(cluster, 'service/prices')}:8080/api/prices"
         elif differs(RELAYED_LOAD_BALANCERS):
             cluster.wait_for("service/prices", lambda service: not service["status"]["loadBalancer"].get("ingress"))
-        asked = ["curl", "--silent", "--max-time", "1", "--output", "/dev/null", url]
+        # A relay may first try a node without an endpoint, for 2 s.
+        asked = ["curl", "--silent", "--max-time", "5" if allowed else "1", "--output", "/dev/null", url]
         cluster.wait_until(
             lambda asked=asked, allowed=allowed: (subprocess.run(asked).returncode == 0) == allowed, timeout=60
         )
