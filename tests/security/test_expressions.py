@@ -23,6 +23,7 @@ _METHODS = ("findall", "finditer", "fullmatch", "match", "search", "split", "sub
 #: Patterns that are made while running, of which each was looked at: a tag's name, the parts of a fixed layout, and formats of a
 #: fixed length.
 _MADE = {
+    "apiserver/audit/log.py",
     "apiserver/handlers/subresources/links.py",
     "apimachinery/schema/formats.py",
     "apimachinery/strfmt.py",

@@ -21,7 +21,7 @@ from minik8s.componentbase.linux.nftvalues import Type
 from minik8s.componentbase.world import current_world
 
 #: A quoted text, the elements of an anonymous set, or a word.
-_TOKEN = re.compile(r'"[^"]*"?|\{[^{}]*\}?|\S+')
+_TOKEN = re.compile(r'\s*("[^"]*"?|\{[^{}]*\}?|\S+)')
 _VERSIONS = {family: version for version, family in nftables.FAMILIES.items()}
 
 
@@ -133,7 +133,11 @@ class _Compiler:
     def __init__(self, chain: Chain, text: str) -> None:
         self._chain = chain
         self._version = _VERSIONS[chain.family]
-        self._tokens = deque(_TOKEN.findall(text))
+        self._tokens = deque[str]()
+        position = 0
+        while token := _TOKEN.match(text, position):
+            self._tokens.append(token[1])
+            position = token.end()
         self._sets: list[Change] = []
 
     def changes(self) -> list[Change]:
